@@ -17,6 +17,7 @@ mod services;
 mod sets;
 mod simulation;
 mod snapshots;
+mod staging;
 mod stale_store;
 mod survival;
 mod takeover;

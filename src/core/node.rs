@@ -247,20 +247,32 @@ impl Node {
         }
     }
 
-    /// Reacts to new facts first, so that retried requests and timers see the new assignments. Only the leader commits.
+    /// Reacts to new facts first, so that retried requests and timers see the new assignments. Only the leader commits,
+    /// and not while a request is staged.
     fn do_leader_work(&mut self) {
-        let (has_news, vote) = (std::mem::take(&mut self.facts_changed), self.meta_vote());
-        self.with_lead(|lead, cx| lead.place_services(cx, vote, has_news));
-        if has_news {
-            self.with_lead(|lead, cx| lead.decide(cx, vote));
+        let vote = self.meta_vote();
+        self.with_lead(|lead, cx| lead.end_abandoned_value(cx, vote));
+        if !self.leadership.has_staged() {
+            let has_news = std::mem::take(&mut self.facts_changed);
+            self.with_lead(|lead, cx| lead.place_services(cx, vote, has_news));
+            if has_news {
+                self.with_lead(|lead, cx| lead.decide(cx, vote));
+            }
+            self.retry();
         }
-        self.retry();
 
         let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
         self.silence.look(&world, self.now_ms, self.now_s);
-        self.with_lead(|lead, cx| lead.run_timers(cx, vote));
+        let may_commit = !self.leadership.has_staged();
+        if may_commit {
+            self.with_lead(|lead, cx| lead.run_timers(cx, vote));
+        }
         self.review_snapshots();
-        self.with_lead(Leadership::check_snapshots);
+        if may_commit {
+            self.with_lead(Leadership::check_snapshots);
+            // Last, so that a queue of writers cannot keep the leader from its own work.
+            self.admit_backlog();
+        }
     }
 
     /// Plans once, from everything that the other phases have changed. Only then may the daemon stop.
@@ -362,6 +374,7 @@ impl Node {
         self.work.planned.jobs().next().is_none()
             && !self.leadership.owes_hand_over(&self.lead_context())
             && self.looks.settling.is_empty()
+            && self.intent.staged.is_none()
     }
 
     /// What can be shown now.

@@ -11,12 +11,12 @@ mod gids;
 mod handles;
 mod inodes;
 pub mod intake;
-mod lines;
 mod mount;
 mod polls;
 mod refused;
 pub mod segments;
 mod shared;
+mod writer;
 
 pub use mount::FuseError;
 
@@ -44,12 +44,13 @@ use holdfast_model::{
     refusal::{Errno, Refusal},
     wish::Wish,
 };
-use holdfast_tree::{self as tree, Role, args};
+use holdfast_tree::{self as tree, args};
 use nix::unistd::{getegid, geteuid};
 use parking_lot::{Mutex, RwLock};
 
 use handles::{Handles, OpenFile, Read};
 use shared::{BLOCK_BYTES, Shared, file_type, guarded};
+use writer::{Call, Opener, Write, Writers};
 
 /// Requests up to this size: a value has 4096 bytes, and longer writes must arrive whole to be refused.
 const WRITE_MAX_BYTES: u32 = 64 * 1024;
@@ -101,9 +102,11 @@ impl Mounted {
         });
         let published = polls::start(&shared).map_err(failed)?;
         let other_operators = gids::start(&shared).map_err(failed)?;
+        let sink = Arc::new(sink);
         let tree = Tree {
             shared: Arc::clone(&shared),
-            sink: Arc::new(sink),
+            writers: Writers::start(Arc::clone(&shared), sink.clone()).map_err(failed)?,
+            sink,
             costly: costly::start(&shared).map_err(failed)?,
             dirs: Mutex::default(),
         };
@@ -186,33 +189,27 @@ type Listed = (u64, FileType, String);
 struct Tree<S> {
     shared: Arc<Shared>,
     sink: Arc<S>,
+    writers: Writers,
     costly: Sender<Read>,
     dirs: Mutex<Handles<Vec<Listed>>>,
 }
 
 impl<S: Sink> Tree<S> {
-    /// Hands an authorised wish or a refusal on, with the way to answer it.
-    fn ask(&self, role: &Role, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
-        let about = tree::about(path);
-        match asked.and_then(|wish| tree::authorised(&self.shared.view(), role, wish)) {
-            Ok(wish) => self.sink.wish(about, wish, answer),
-            Err(refusal) => self.sink.refused(about, refusal, answer),
+    /// Hands the authorised wish of a mkdir, rmdir or rename of `path` on, or its refusal, with the way to answer it.
+    fn ask_in_dir(&self, request: &Request, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
+        self.end_values_of(request, None);
+        let role = self.shared.role(request, path.rsplit_once('/').map_or("", |(dir, _)| dir));
+        match asked.and_then(|wish| tree::authorised(&self.shared.view(), &role, wish)) {
+            Ok(wish) => self.sink.wish(tree::about(path), wish, answer),
+            Err(refusal) => self.sink.refused(tree::about(path), refusal, answer),
         }
     }
 
-    /// The same for a mkdir, rmdir or rename of `path`.
-    fn ask_in_dir(&self, request: &Request, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
-        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
-        self.ask(&self.shared.role(request, dir), path, asked, answer);
-    }
-
-    /// An answer that also notes a refusal of a write or a move, for which somebody may wait next.
+    /// An answer that also notes a refusal of a move, for which somebody may wait next.
     fn noted(&self, path: &str, answer: Answer) -> Answer {
         let (shared, about) = (Arc::clone(&self.shared), tree::about(path));
         Box::new(move |result| {
-            // One that timed out may still be made.
-            let refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
-            refused::note(&mut shared.view.write(), about, refused);
+            refused::note(&mut shared.view.write(), about, &result);
             answer(result);
         })
     }
@@ -268,19 +265,40 @@ impl<S: Sink> Tree<S> {
         }
     }
 
-    fn read_at(&self, read: Read) {
-        let view = self.shared.view();
-        let mut files = self.shared.files.lock();
-        let Some(file) = files.get(read.handle) else { return read.reply.error(Code::EBADF) };
-        // From the beginning: a fresh text, as with sysfs. Later parts belong to that one.
-        if read.offset == 0 || file.text.is_none() {
-            if tree::is_costly(&file.path) {
-                return drop(self.costly.send(read));
-            }
-            file.text = tree::read(&view, &file.path);
+    /// Runs `answer` once what was written through this handle is in force.
+    fn after_value(&self, handle: FileHandle, answer: impl FnOnce() + Send + 'static) {
+        if let Some(OpenFile { writing: Some(writing), .. }) = self.shared.files.lock().get(handle.0) {
+            return writing.send(Call::End(Box::new(answer)));
         }
-        read.answer(file.text.as_deref());
+        answer();
     }
+
+    /// Ends what this thread wrote through other handles, as `tee` does: its next request would wait for that.
+    fn end_values_of(&self, request: &Request, except: Option<FileHandle>) {
+        let mut files = self.shared.files.lock();
+        if let Some(OpenFile { writing: Some(writing), .. }) = except.and_then(|handle| files.get(handle.0)) {
+            writing.last_pid = None;
+        }
+        for writing in files.iter_mut().filter_map(|file| file.writing.as_mut()) {
+            if writing.last_pid.take_if(|pid| *pid == request.pid()).is_some() {
+                writing.send(Call::End(Box::new(|| ())));
+            }
+        }
+    }
+}
+
+fn read_at(shared: &Shared, costly: &Sender<Read>, read: Read) {
+    let view = shared.view();
+    let mut files = shared.files.lock();
+    let Some(file) = files.get(read.handle) else { return read.reply.error(Code::EBADF) };
+    // From the beginning: a fresh text, as with sysfs. Later parts belong to that one.
+    if read.offset == 0 || file.text.is_none() {
+        if tree::is_costly(&file.path) {
+            return drop(costly.send(read));
+        }
+        file.text = tree::read(&view, &file.path);
+    }
+    read.answer(file.text.as_deref());
 }
 
 impl<S: Sink> Filesystem for Tree<S> {
@@ -365,23 +383,35 @@ impl<S: Sink> Filesystem for Tree<S> {
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
         guarded("open", || {
-            let path = self.shared.path(ino);
-            match path.filter(|path| tree::resolve(&self.shared.view(), path).is_some()) {
-                Some(path) => {
-                    let by_group = self
-                        .shared
-                        .operators(&self.shared.view(), &path)
-                        .filter(|_| !self.shared.is_owner(request));
-                    let weight = if tree::is_costly(&path) { costly::WEIGHT } else { 1 };
-                    let writer = (flags.acc_mode() != OpenAccMode::O_RDONLY)
-                        .then(|| (self.shared.role(request, &path), Arc::default()));
-                    let file = OpenFile { path, by_group, writer, text: None, waiter: None };
-                    match self.shared.files.lock().add(file, weight, self.shared.is_owner(request)) {
-                        Some(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
-                        None => reply.error(Code::ENFILE),
-                    }
+            let view = self.shared.view();
+            let Some(path) = self.shared.path(ino).filter(|path| tree::resolve(&view, path).is_some()) else {
+                return reply.error(Code::ENOENT);
+            };
+            let is_owner = self.shared.is_owner(request);
+            let opener = (flags.acc_mode() != OpenAccMode::O_RDONLY).then(|| Opener {
+                role: self.shared.role(request, &path),
+                pid: request.pid(),
+                by_group: self.shared.operators(&view, &path).filter(|_| !is_owner),
+            });
+
+            let mut files = self.shared.files.lock();
+            let writing = opener.map(|opener| {
+                let other = files.iter_mut().filter(|it| it.path == path).find_map(|it| it.writing.as_ref());
+                self.writers.add(opener, other)
+            });
+            let weight = if tree::is_costly(&path) { costly::WEIGHT } else { 1 };
+            let Some(handle) =
+                files.add(OpenFile { path, writing, text: None, waiter: None }, weight, is_owner)
+            else {
+                return reply.error(Code::ENFILE);
+            };
+
+            let how = FopenFlags::FOPEN_DIRECT_IO;
+            match files.get(handle).and_then(|file| file.writing.as_ref()) {
+                Some(writing) => {
+                    writing.send(Call::Open(Box::new(move || reply.opened(FileHandle(handle), how))))
                 }
-                None => reply.error(Code::ENOENT),
+                None => reply.opened(FileHandle(handle), how | FopenFlags::FOPEN_NOFLUSH),
             }
         });
     }
@@ -397,7 +427,9 @@ impl<S: Sink> Filesystem for Tree<S> {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        guarded("read", || self.read_at(Read { handle: handle.0, offset, size, reply }));
+        let (shared, costly) = (Arc::clone(&self.shared), self.costly.clone());
+        let read = Read { handle: handle.0, offset, size, reply };
+        self.after_value(handle, move || guarded("read", || read_at(&shared, &costly, read)));
     }
 
     fn write(
@@ -414,44 +446,27 @@ impl<S: Sink> Filesystem for Tree<S> {
     ) {
         guarded("write", || {
             let Some(path) = self.shared.path(ino) else { return reply.error(Code::ENOENT) };
-            // Not more than was accepted by `init`.
-            let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
-            if tree::is_blank_rest(data, offset) && !tree::takes_lines(&path) {
-                return reply.written(length);
-            }
-            let view = self.shared.view();
-            // The kernel asked when it was opened. Since then the name may have gone to somebody else's volume.
-            let file =
-                self.shared.files.lock().get(handle.0).map(|file| (file.by_group, file.writer.clone()));
-            let Some((by_group, Some((role, lines)))) = file else { return reply.error(Code::EBADF) };
-            // An earlier line may have changed the group; `Lines` checks that the volume is the same.
-            let is_later_line = offset > 0 && tree::takes_lines(&path);
-            if !is_later_line && by_group.is_some() && by_group != self.shared.operators(&view, &path) {
-                return reply.error(Code::EACCES);
-            }
-            let answer: Answer = Box::new(move |answer| match answer {
-                Ok(()) => reply.written(length),
-                Err(refusal) => reply.error(code(refusal.errno)),
-            });
-            let answer = self.noted(&path, answer);
-            if tree::takes_lines(&path) {
-                let (shared, sink) = (Arc::clone(&self.shared), Arc::clone(&self.sink));
-                let write = lines::Write { shared, sink, lines, path, role, uid: request.uid() };
-                return Arc::new(write).start(data, offset, answer);
-            }
-            let asked = tree::write(&view, &path, data, offset);
-            let command = tree::write_command(&view, &path, data);
-            self.ask(&role, &path, asked, self.logged(request, &path, command, answer));
+            self.end_values_of(request, Some(handle));
+            let mut files = self.shared.files.lock();
+            let Some(OpenFile { writing: Some(writing), .. }) = files.get(handle.0) else {
+                return reply.error(Code::EBADF);
+            };
+            writing.last_pid = Some(request.pid());
+            writing
+                .send(Call::Write(Write { path, uid: request.uid(), offset, bytes: data.to_vec() }, reply));
         });
     }
 
-    /// Nothing to do on close; the kernel asks once and then no more.
-    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        reply.error(Code::ENOSYS);
+    /// The kernel waits for this at each close(2), so the writer's next command sees the value.
+    fn flush(&self, request: &Request, _: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        match self.shared.files.lock().get(handle.0).and_then(|file| file.writing.as_ref()) {
+            Some(writing) => writing.send(Call::Flush(request.pid(), reply)),
+            None => reply.ok(),
+        }
     }
 
-    fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.error(Code::ENOSYS);
+    fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.after_value(handle, || reply.ok());
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {

@@ -12,6 +12,7 @@ pub mod growth_history;
 mod guest;
 pub mod set;
 mod snapshot;
+mod staged;
 mod tally;
 mod verify;
 mod volume;
@@ -48,6 +49,7 @@ pub use cluster::{
 pub use fencing::Fencing;
 pub use group::{Group, GroupChange};
 pub use snapshot::{Copies, LiveClone, Rollback, Round, Snapshot, SnapshotState, Taken};
+pub use staged::Staged;
 pub use tally::Tally;
 pub use verify::{Check, Checking, VerifyPass, VerifyRange};
 pub use volume::{Assignment, Leg, Place, Removal, Removed, Volume};
@@ -105,6 +107,8 @@ pub enum Record {
     Stamp(Stamp),
     /// Under `done/SLOT`.
     Done(Done),
+    /// At most one, under `staged`.
+    Staged(Staged),
 }
 
 /// Which commit this is.
@@ -136,6 +140,7 @@ impl Record {
             Record::Snapshot(s) => Snapshot::key(&s.of, &s.round),
             Record::Stamp(_) => "stamp".to_owned(),
             Record::Done(d) => format!("done/{}", d.slot),
+            Record::Staged(_) => Staged::KEY.to_owned(),
         }
     }
 }
@@ -149,6 +154,21 @@ pub enum Change {
     Put(Record),
     /// Remove what is under this key.
     Delete(String),
+}
+
+impl Change {
+    /// The key that it changes.
+    pub fn key(&self) -> String {
+        match self {
+            Self::Put(record) => record.key(),
+            Self::Delete(key) => key.clone(),
+        }
+    }
+
+    /// Whether it is about which copies of the store there are.
+    pub fn is_about_meta(&self) -> bool {
+        matches!(self.key().split('/').collect::<Vec<_>>()[..], ["assignment" | "leave", VolumeId::META, ..])
+    }
 }
 
 /// Changes that are committed together or not at all.
@@ -187,6 +207,8 @@ pub struct Intent {
     pub temporary: Shared<String, Snapshot>,
     /// The newest requests that were carried out: seeds by slot.
     pub done: Shared<u16, String>,
+    /// The request whose writer may still add a line.
+    pub staged: Option<Staged>,
     /// Of the assignments, as they were when it was asked last.
     pub tally: Memo<Tally>,
     /// Of the records, likewise.
@@ -238,6 +260,7 @@ impl Intent {
             }
             Record::Stamp(s) => self.stamp = s,
             Record::Done(d) => self.done.insert(d.slot, d.seed),
+            Record::Staged(s) => self.staged = Some(s),
         }
     }
 
@@ -257,6 +280,7 @@ impl Intent {
                 .for_each(|all| all.remove(key)),
             // Only where another box's copy of the store is taken over, which lacks that commit.
             "done" => rest.parse().iter().for_each(|slot| self.done.remove(slot)),
+            Staged::KEY => self.staged = None,
             _ => {} // `cluster` and `stamp` are never removed
         }
     }
@@ -277,6 +301,7 @@ impl Intent {
         all.extend(
             self.done.iter().map(|(slot, seed)| Record::Done(Done { slot: *slot, seed: seed.clone() })),
         );
+        all.extend(self.staged.iter().cloned().map(Record::Staged));
         all
     }
 
@@ -554,6 +579,11 @@ impl Intent {
     /// In how many resources a box has a part.
     pub fn legs_on(&self, on: &BoxName) -> usize {
         self.tallied(|tally| tally.legs_on(on))
+    }
+
+    /// The memory that DRBD takes for the bitmaps of all copies on a box.
+    pub fn bitmaps_on(&self, on: &BoxName, drbd: DrbdVersion) -> Size {
+        Size(self.tallied(|tally| tally.bitmaps_on(on, drbd.is_9())))
     }
 
     /// The numbers that no assignment has, lowest first. Removals and the trash may have them.

@@ -344,6 +344,15 @@ pub enum Wish {
     Unchanged(VolumeName, u32),
     /// The same for [`Intent::settings_fingerprint`](super::intent::Intent::settings_fingerprint).
     SettingsUnchanged(u32),
+    /// Lines that more may follow: the request is granted or refused now, but only [staged](super::intent::Staged) under this token.
+    Stage(u64, Box<Wish>),
+    /// Ends that. Always granted.
+    Unstage {
+        /// As in [`Wish::Stage`].
+        token: u64,
+        /// The value has ended, and comes into force. Otherwise it is dropped.
+        keep: bool,
+    },
 }
 
 /// In place of the key of a box whose system disk is lost.
@@ -352,7 +361,13 @@ pub const KEY_LOST: &str = "lost";
 impl Wish {
     /// The lowest [level](crate::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        if matches!(self, Self::LoseDisk(..)) { level::CURRENT } else { level::PREVIOUS }
+        let is_new = matches!(self, Self::LoseDisk(..) | Self::Stage(..));
+        if is_new { level::CURRENT } else { level::PREVIOUS }
+    }
+
+    /// What is asked for, be it staged or not.
+    pub fn asked(&self) -> &Self {
+        if let Self::Stage(_, wish) = self { wish } else { self }
     }
 }
 

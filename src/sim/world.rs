@@ -452,7 +452,7 @@ impl World {
             return ticket;
         }
         self.check.asked(ticket, at, self.boxes[at].life, &request);
-        if let Wish::WipeDisk(on, disk, _, order) = &request.wish {
+        if let Wish::WipeDisk(on, disk, _, order) = request.wish.asked() {
             let drives = self.find(on.as_str()).map(|on| &self.boxes[on].storage.drives);
             let meant = |d: &&Drive| d.slot.as_ref() == Some(disk) && d.ident.to_string() == order.serial;
             let meant = drives.into_iter().flatten().find(meant).map(|d| d.ident.clone());

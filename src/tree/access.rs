@@ -139,6 +139,8 @@ impl<'a> Check<'a> {
             | Wish::SetAddresses(_)
             | Wish::SetSecondAddress(..)
             | Wish::SetKey(..)
+            | Wish::Stage(..)
+            | Wish::Unstage { .. }
             | Wish::Join(..)
             | Wish::Bring(..) => only_root(),
         }

@@ -27,11 +27,11 @@ const HEAD: &str = "\
 const RULES: [&str; 6] = [
     "A file is either writable (w: mode 0644, secrets 0600; it reads back the requested value) or \
      read-only (0444).",
-    "One write is one value on one line, at most 4096 bytes: use echo and >, not >>. Any value that you \
+    "A value is one line, at most 4096 bytes: use echo and >, not >>. Any value that you \
      read can be written back. spec, serve, options and properties also take several lines.",
-    "A write returns when the request is committed. To wait for the result, use `holdfast wait`, or \
+    "A write returns when the request is durable, and it is in force once you close the file or pause for a second. To wait for the result, use `holdfast wait`, or \
      poll(2) on a volume's state.",
-    "A refused write changes nothing, but growth by an earlier line stays. The reason is in `errors`, and in the volume's `error`.",
+    "A refused value changes nothing, even if it is written line by line. The reason is in `errors`, and in the volume's `error`.",
     "Sizes are binary: 20G, 512M, or bytes. `default` selects the group's value, and `-` means none or \
      unknown.",
     "Errors: EINVAL bad value, ENOSPC no space, EBUSY in use, EEXIST, ENOENT, EPERM operation not allowed \

@@ -75,7 +75,7 @@ fn decode(bytes: &[u8], offset: u64, is_list: bool) -> Result<String, Refusal> {
     }
     let inner = unquoted(text.trim_ascii());
     if inner.contains(['\n', '\r']) {
-        return Err(invalid(format!("{} has more than one line: write one line at a time", lossy())));
+        return Err(invalid(format!("{} has more than one line: write one line", lossy())));
     }
     if inner.is_empty() {
         return Err(invalid(format!("{} is empty: write a value; README describes each file", lossy())));

@@ -19,6 +19,9 @@ pub fn is_just_now(refused_at_ms: u64, now_ms: u64) -> bool {
 pub fn usable(mut synced: bool) -> impl FnMut(&Progress) -> Verdict {
     let mut first_serve_on = None;
     move |now| {
+        if now.staged {
+            return Ok(Some(format!("the last write to {} is not in force yet", now.name)));
+        }
         check_served(now, first_serve_on.get_or_insert_with(|| now.serve_on.clone()).as_ref())?;
         synced |= now.pending.contains(&Pending::Move);
         missing(now, synced).map_or_else(|| check_rolled_back(now), |why| Ok(Some(why)))
@@ -39,10 +42,12 @@ fn missing(now: &Progress, synced: bool) -> Option<String> {
         ));
     }
 
+    // On DRBD 8.4, voting begins seconds after the last sync. On 9, `link` covers a tie-breaker that is on its way.
+    let awaits_vote = synced || *state == VolumeState::Ready && !now.promotes_by_opening;
     let order = [Pending::From, Pending::Size, Pending::Move, Pending::Vote, Pending::Serve, Pending::Link];
     order
         .into_iter()
-        .filter(|change| synced || *change != Pending::Vote)
+        .filter(|change| awaits_vote || *change != Pending::Vote)
         .find_map(|change| still(now, change))
 }
 

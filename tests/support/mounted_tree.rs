@@ -2,6 +2,7 @@
 //! refusal, and publishes before it answers. Wishes for the volume `stuck` are never answered.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::Write,
     path::{Path, PathBuf},
@@ -140,17 +141,20 @@ impl Drop for Site {
 }
 
 fn run(mounted: Mounted, mut view: View, receive: &Receiver<Event>, asked: &Asked) {
-    let mut stuck = Vec::new();
+    let (mut stuck, mut staged) = (Vec::new(), BTreeMap::new());
     let mut at_s = 1_772_370_000;
     while let Ok(event) = receive.recv() {
         match event {
             Event::Wish(about, wish, answer) => {
-                asked.lock().unwrap().push((about.clone(), (*wish).clone()));
                 if about == "volumes/stuck" {
+                    asked.lock().unwrap().push((about, wish.asked().clone()));
                     stuck.push(answer);
                     continue;
                 }
-                grant(&mut view, *wish);
+                if let Some(wish) = in_force(&mut staged, *wish) {
+                    asked.lock().unwrap().push((about, wish.clone()));
+                    grant(&mut view, wish);
+                }
                 mounted.publish(Arc::new(view.clone()));
                 answer(Ok(()));
             }
@@ -179,6 +183,15 @@ fn run(mounted: Mounted, mut view: View, receive: &Receiver<Event>, asked: &Aske
     // What waits gets EIO before the tree goes.
     drop(stuck);
     mounted.unmount().unwrap();
+}
+
+/// What comes into force by this wish.
+fn in_force(staged: &mut BTreeMap<u64, Wish>, wish: Wish) -> Option<Wish> {
+    if let Wish::Stage(token, wish) = wish {
+        staged.insert(token, *wish);
+        return None;
+    }
+    if let Wish::Unstage { token, keep } = wish { staged.remove(&token).filter(|_| keep) } else { Some(wish) }
 }
 
 fn grant(view: &mut View, wish: Wish) {
@@ -234,6 +247,8 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetProperties(..)
         | Wish::Unchanged(..)
         | Wish::SettingsUnchanged(_)
+        | Wish::Stage(..)
+        | Wish::Unstage { .. }
         | Wish::Bring(..)
         | Wish::RemoveBox(_)
         | Wish::SetAddress(..)

@@ -88,6 +88,7 @@ fn row(wish: &Wish) -> &'static str {
         Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
         RenameBox(..) | RemoveBox(_) | TakeOver(_) | Join(..) | Bring(..) => ROOT,
         SetAddress(..) | SetNextAddress(..) | SetAddresses(_) | SetSecondAddress(..) => ROOT,
+        Stage(..) | Unstage { .. } => ROOT,
         SetClusterName(_) | SetToken(_) | SetKey(..) | Backup(_) => ROOT,
     }
 }
@@ -120,6 +121,8 @@ fn each_kind_of_request_is_allowed_to_its_roles() {
         Wish::SetRole(db.clone(), world::on("box1"), true),
         Wish::Unchanged(db.clone(), 0),
         Wish::SettingsUnchanged(0),
+        Wish::Stage(0, Box::new(Wish::SettingsUnchanged(0))),
+        Wish::Unstage { token: 0, keep: true },
         Wish::Snap(SnapWish::Adopt(db.clone(), Vec::new())),
         Wish::Snap(SnapWish::Remove(Whose::Volumes(vec![db]), SnapshotName::new("s").unwrap())),
         Wish::Join(member.clone(), String::new()),

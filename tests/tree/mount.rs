@@ -4,7 +4,7 @@
 use std::{
     fs::{self, File},
     io::{BufRead, BufReader, Read, Seek},
-    os::fd::AsFd,
+    os::{fd::AsFd, unix::fs::FileExt},
     path::Path,
     process::{Command, Stdio},
     thread::sleep,
@@ -114,7 +114,7 @@ fn refusals_reach_the_shell_and_their_sentence_is_there_at_once() {
     let Some(site) = site("refusals") else { return };
     let cases = [
         ("echo 1X > volumes/db/size", "Invalid argument", "\"1X\" is not a size"),
-        ("printf '1G\\n2G\\n' > volumes/db/size", "", "offset 3"),
+        ("printf '1G\\n2G\\n' > volumes/db/size", "", "more than one line"),
         ("echo 1G >> volumes/db/size", "Invalid argument", "line, with > instead of >>"),
         (
             "printf '' | dd of=volumes/db/size bs=1 status=none; head -c 5000 /dev/zero | dd of=volumes/db/size bs=8192 iflag=fullblock status=none",
@@ -145,9 +145,44 @@ fn refusals_reach_the_shell_and_their_sentence_is_there_at_once() {
         "{}",
         site.good("tail -1 errors")
     );
-    // bash sends two lines as two writes: the first is a value of its own.
-    let sizes: Vec<_> = site.wishes();
-    assert!(sizes.len() == 1 && is_size(&sizes[0], "db", 1 << 30), "{sizes:?}");
+    assert_eq!(site.wishes(), []);
+}
+
+#[test]
+fn a_program_that_keeps_a_file_open_writes_one_value_after_another() {
+    let Some(site) = site("keeps_open") else { return };
+    let path = site.at.join("volumes/db/size");
+    let size = || fs::read_to_string(&path).unwrap();
+    let mut file = File::options().read(true).write(true).open(&path).unwrap();
+
+    file.write_all_at(b"21G\n", 0).unwrap();
+    file.write_all_at(b"22G\n", 0).unwrap();
+    assert_eq!(text(&mut file), "22G\n");
+    file.write_all_at(b"23G\n", 0).unwrap();
+    until("a pause ends the value", || size() == "23G\n");
+
+    file.write_all_at(b"24X\n", 0).unwrap_err();
+    file.sync_all().unwrap();
+    file.write_all_at(b"24X", 0).unwrap_err();
+    file.write_all_at(b"24G", 0).unwrap();
+    assert_eq!(size(), "24G\n");
+    assert_eq!(site.wishes().len(), 4);
+}
+
+#[test]
+fn a_writers_next_request_ends_its_value() {
+    let Some(site) = site("next_request") else { return };
+    let open = |name: &str| File::options().write(true).open(site.at.join(name)).unwrap();
+    let files = ["volumes/db/size", "volumes/web/size"].map(open);
+    files.iter().for_each(|file| file.write_all_at(b"30G\n", 0).unwrap());
+    assert_eq!(fs::read_to_string(site.at.join("volumes/db/size")).unwrap(), "30G\n");
+}
+
+#[test]
+fn a_writer_that_is_killed_has_ended_its_value() {
+    let Some(site) = site("killed_writer") else { return };
+    site.run("bash", "({ echo 30G; kill -9 $BASHPID; } >volumes/db/size)");
+    assert_eq!(site.good("cat volumes/db/size"), "30G\n");
 }
 
 #[test]

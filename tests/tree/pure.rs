@@ -185,6 +185,8 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetProperties(_, changes) => changes.is_empty(),
         Wish::Snap(SnapWish::RollBackWithoutUndo(..) | SnapWish::Clone(..) | SnapWish::Adopt(..))
         | Wish::All(_)
+        | Wish::Stage(..)
+        | Wish::Unstage { .. }
         | Wish::Unchanged(..)
         | Wish::SettingsUnchanged(_) => false,
         Wish::MakeVolume(_)

@@ -141,20 +141,3 @@ fn no_refusal_of_any_file_quotes_a_secret() {
     }
     assert!(refused > 1000);
 }
-
-#[test]
-fn a_first_line_that_timed_out_is_undone_only_if_another_follows() {
-    use holdfast_model::{
-        refusal::{Errno, Refusal},
-        wish::{ServeWish, Wish},
-    };
-    let (view, path) = (crate::support::sample_cluster::world(), "volumes/db/serve");
-    let mut lines = tree::Lines::default();
-    lines.write(&view, path, b"export=nfs address=192.0.2.5/24 allow=192.0.2.0/24\n", 0).unwrap();
-    assert_eq!(lines.answered(&view, path, Some(&Refusal::new(Errno::TimedOut, "no answer"))), []);
-    let refusal = lines.write(&view, path, b"squash=all\n", 0).unwrap_err();
-    assert!(matches!(
-        lines.answered(&view, path, Some(&refusal))[..],
-        [Wish::Serve(_, ServeWish::Line(None))]
-    ));
-}

@@ -24,6 +24,7 @@ mod rename;
 mod restore;
 mod service;
 mod snapshot;
+pub mod staging;
 mod transaction;
 mod volume;
 
@@ -71,8 +72,8 @@ fn as_shown(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) ->
 
 fn decide(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Result<Txn, Refusal> {
     let txn = changes(world, me, by, request)?;
-    // Its parts were checked one by one.
-    if matches!(request.wish, Wish::All(_)) {
+    // What these contain is checked by itself.
+    if matches!(request.wish, Wish::All(_) | Wish::Stage(..) | Wish::Unstage { .. }) {
         return Ok(txn);
     }
     full_store::check(world.intent, &request.wish, &txn)?;
@@ -173,6 +174,10 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
         Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
         Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
+        Wish::Stage(token, wish) => {
+            staging::stage(world, me, by, *token, &Request { wish: (**wish).clone(), ..request.clone() })
+        }
+        Wish::Unstage { token, keep } => Ok(staging::unstage(intent, *token, *keep)),
         Wish::SettingsUnchanged(fingerprint) => transaction::settings_unchanged(intent, *fingerprint),
         Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
         Wish::Backup(wish) => backup::decide(world, wish),

@@ -49,8 +49,8 @@ fn in_report<'a>(intent: &'a Intent, old: &'a Report, new: &'a Report) -> Option
 fn untraced(view: &View) -> View {
     let mut view = View { plan: Vec::new(), counters: Vec::new(), ..view.clone() };
     drop((take(&mut view.linking), take(&mut view.joining), take(&mut view.new)));
-    let Intent { stamp, done, volumes, assignments, .. } = Arc::make_mut(&mut view.intent);
-    drop((take(stamp), take(done), take(volumes), take(assignments)));
+    let Intent { stamp, done, staged, volumes, assignments, .. } = Arc::make_mut(&mut view.intent);
+    drop((take(stamp), take(done), take(staged), take(volumes), take(assignments)));
     for Report { drbd, conf, fences, vgs, answered, .. } in view.reports.values_mut().map(Arc::make_mut) {
         drop((take(drbd), take(conf), take(fences), take(vgs), take(answered)));
     }

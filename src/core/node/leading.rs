@@ -130,9 +130,14 @@ impl Node {
         }
     }
 
-    /// The daemon may end once the leadership allows it, and everybody who waits here was answered.
+    /// The daemon may end once the leadership allows it, everybody who waits here was answered, and no leader is about to end
+    /// a staged request, which the previous release could not read.
     pub(super) fn check_stop(&mut self) {
-        if self.leadership.may_stop(&self.lead_context()) && self.writes.waiting.iter().all(|w| w.seeks) {
+        let is_settled = self.intent.staged.is_none() || self.leader.is_none();
+        if self.leadership.may_stop(&self.lead_context())
+            && is_settled
+            && self.writes.waiting.iter().all(|w| w.seeks)
+        {
             self.out.push(Output::Stopped);
         }
     }

@@ -102,6 +102,8 @@ impl Node {
         // Who kept this box from leading may be the one that is gone.
         self.leadership.retry_at(self.now_ms);
         self.facts_changed = true;
+        // Nobody would end them. If its daemon lives, it asks again.
+        self.drop_lines(|asker, _| matches!(asker, Asker::There { name: by, .. } if by == name));
         self.admit_backlog();
     }
 

@@ -14,7 +14,10 @@ use holdfast_model::{
 
 use super::{Asker, Node, Output, Waiting};
 use crate::{
-    leader::{admit::admit_from, voting::voted_for_away},
+    leader::{
+        admit::{admit_from, staging::is_held_up},
+        voting::voted_for_away,
+    },
     world::World,
 };
 
@@ -108,17 +111,33 @@ impl Node {
     /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
     pub(super) fn admit(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
         self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
+        // Its writer has given up waiting for the answer.
+        if let Wish::Unstage { token, keep: false } = request.wish {
+            self.drop_lines(|_, other| other == token);
+        }
         self.try_to_admit(asker, request, since, self.now_ms);
+    }
+
+    /// Forgets requests that wait to be staged, by their asker and token.
+    pub(super) fn drop_lines(&mut self, is_given_up: impl Fn(&Asker, u64) -> bool) {
+        let stays = |asker: &Asker, request: &Request| !matches!(request.wish, Wish::Stage(token, _) if is_given_up(asker, token));
+        self.writes.retried.retain(|(asker, request, _)| stays(asker, request));
+        self.writes.backlog.retain(|(asker, request, _)| stays(asker, request));
     }
 
     fn has_room(&self) -> bool {
         self.leadership.has_room(&self.lead_context(), self.meta_vote())
     }
 
-    /// Wishes that waited for a leader.
+    fn is_held_up(&self, request: &Request) -> bool {
+        self.leadership.tip().is_some_and(|tip| is_held_up(&tip.intent, &request.wish))
+    }
+
+    /// Wishes that waited for a leader, or for the end of a staged one.
     pub(super) fn admit_backlog(&mut self) {
-        while self.has_room()
-            && let Some((asker, request, since)) = self.writes.backlog.pop_front()
+        while let Some(at) = self.writes.backlog.iter().position(|(_, request, _)| !self.is_held_up(request))
+            && self.has_room()
+            && let Some((asker, request, since)) = self.writes.backlog.remove(at)
         {
             self.admit(asker, &request, since);
         }
@@ -152,7 +171,7 @@ impl Node {
 
     fn try_to_admit(&mut self, asker: Asker, request: &Request, since: Option<u64>, first_ms: u64) {
         let Some(tip) = self.leadership.tip() else { return };
-        if !self.has_room() {
+        if !self.has_room() || self.is_held_up(request) {
             self.writes.backlog.push_back((asker, request.clone(), since));
             return;
         }
@@ -169,7 +188,7 @@ impl Node {
         let world = World { intent, reports: &self.reports, alive: &self.alive };
         let by = if let Asker::There { name, .. } = &asker { name } else { &self.me };
         match admit_from(&world, &self.me, by, request) {
-            Err(refusal) if self.now_ms < first_ms + self.patience_ms(&request.wish, &refusal) => {
+            Err(refusal) if self.now_ms < first_ms + self.patience_ms(request.wish.asked(), &refusal) => {
                 self.writes.retried.push((asker, request.clone(), first_ms));
             }
             Err(refusal) => self.answer(asker, Err(refusal)),
@@ -192,6 +211,8 @@ impl Node {
                 let Some(at) = self.writes.waiting.iter().position(|w| w.ticket == ticket) else { return };
                 let waiting = self.writes.waiting.remove(at);
                 match &result {
+                    // The value was answered when it was staged.
+                    _ if matches!(waiting.request.wish, Wish::Unstage { .. }) => {}
                     Ok(()) => self.settle_refusals(&waiting.about),
                     Err(refusal) => self.keep_refusal(waiting.about, refusal),
                 }

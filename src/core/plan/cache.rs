@@ -176,7 +176,7 @@ impl PlanCache {
                     Some(_) | None => self.intent_replaced(),
                 },
                 Change::Put(Record::Group(_)) => {}
-                Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_)) => {}
+                Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_) | Record::Staged(_)) => {}
                 Change::Delete(key) => self.record_goes(intent, key),
             }
         }

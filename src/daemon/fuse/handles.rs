@@ -1,10 +1,10 @@
 //! What is open: one snapshot per open file or directory, and who waits for a file to change.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use fuser::{Errno, ReplyData};
-use holdfast_tree::{Lines, Role};
-use parking_lot::Mutex;
+
+use super::writer::Writing;
 
 /// A read(2) that waits for its answer.
 pub struct Read {
@@ -28,10 +28,8 @@ impl Read {
 pub struct OpenFile<W> {
     /// Which.
     pub path: String,
-    /// Where it was opened by another user than the owner: the number of the group that could write it then.
-    pub by_group: Option<u32>,
-    /// If it is open for writing: who opened it, and what was written.
-    pub writer: Option<(Role, Arc<Mutex<Lines>>)>,
+    /// If it is open for writing.
+    pub(super) writing: Option<Writing>,
     /// What was last read through it; None before the first read, and where the file was gone.
     pub text: Option<Vec<u8>>,
     /// Somebody polls and is told when the text changes.

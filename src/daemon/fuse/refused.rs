@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::UNIX_EPOCH};
 
 use holdfast_core::world::view::View;
+use holdfast_model::refusal::{Errno, Refusal};
 use holdfast_tree::wait::is_just_now;
 
 fn now_ms() -> u64 {
@@ -10,8 +11,9 @@ fn now_ms() -> u64 {
 }
 
 /// A write about this object was answered.
-pub(super) fn note(shown: &mut Arc<View>, about: String, is_refused: bool) {
-    if is_refused {
+pub(super) fn note(shown: &mut Arc<View>, about: String, result: &Result<(), Refusal>) {
+    // One that timed out may still be made.
+    if result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut) {
         Arc::make_mut(shown).refused_writes.insert(about, now_ms());
     } else if shown.refused_writes.contains_key(&about) {
         Arc::make_mut(shown).refused_writes.remove(&about);

@@ -119,6 +119,7 @@ impl Aliases {
                 }
             }
             Wish::All(all) => *all = all.drain(..).map(|wish| self.wish(wish)).collect(),
+            Wish::Stage(_, staged) => **staged = self.wish((**staged).clone()),
             Wish::ChangeGroup(_, change) => self.pools(&mut change.pool),
             Wish::Check(_, what) => self.checking(what),
             Wish::SetDiskPool(on, _, Some(pool))
@@ -156,6 +157,7 @@ impl Aliases {
             Wish::SetProperties(..)
             | Wish::Unchanged(..)
             | Wish::SettingsUnchanged(_)
+            | Wish::Unstage { .. }
             | Wish::Serve(..)
             | Wish::Backup(_) => {}
             Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) | Wish::Snap(_) => {}
@@ -205,7 +207,7 @@ impl Aliases {
                 self.volume(&mut removed.volume);
                 self.assignment(&mut removed.assignment);
             }
-            Record::Stamp(_) | Record::Done(_) => {}
+            Record::Stamp(_) | Record::Done(_) | Record::Staged(_) => {}
         }
     }
 

@@ -44,6 +44,7 @@ impl Weight {
             trash,
             snapshots,
             done,
+            staged: _,
             is_shown: _,
             unready: _,
             temporary: _,

@@ -5,7 +5,7 @@
 use holdfast_core::leader::snapshots::is_rolling_back;
 use holdfast_model::{
     backup::BackupWish,
-    intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
+    intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Staged, Stamp, Volume},
     refusal::{Errno, Refusal},
     values::{names::VolumeName, properties::Owner},
     wish::{KEY_LOST, Request, ServeWish, SnapWish, VolumeChange, Wish},
@@ -183,7 +183,19 @@ impl Checker {
         let asked = seed.and_then(|seed| self.asked.get(self.tickets.get(seed)?));
         // A leader of old may get a request late that the next one has answered; its own commit will fail.
         let is_deposed = stamp.epoch < stamp_of(&self.durable).epoch;
-        match asked.filter(|asked| is_deposed || !asked.granted && !asked.refused) {
+        let is_ended = txn.contains(&Change::Delete(Staged::KEY.to_owned()));
+        let staged = match tip.get(Staged::KEY) {
+            Some(Record::Staged(staged)) => self
+                .asked
+                .values()
+                .find(|it| matches!(it.wish, Wish::Stage(token, _) if token == staged.token)),
+            _ => None,
+        };
+        if staged.is_some() && !is_ended && stamp.epoch == stamp_of(tip).epoch && txn.len() > 1 {
+            strange = Some(format!("{txn:?} is committed while a request is staged"));
+        }
+        let open = asked.filter(|asked| is_deposed || !asked.granted && !asked.refused);
+        match staged.filter(|_| is_ended).or(open) {
             None => strange = strange.or(wished.first().map(|c| format!("nobody asked for {c:?}"))),
             Some(asked) => {
                 let other = wished.iter().find(|change| !explains(&asked.wish, id_of(&asked.seed), change));
@@ -248,14 +260,14 @@ fn is_wish(change: &Change) -> bool {
     match change {
         Change::Put(record) => match record {
             Record::Assignment(_) | Record::Removal(_) | Record::Stamp(_) | Record::Done(_) => false,
-            Record::Snapshot(_) => false,
+            Record::Snapshot(_) | Record::Staged(_) => false,
             Record::Trash(_) => true,
             Record::Cluster(_) | Record::Member(_) | Record::Pool(_) | Record::Group(_) => true,
             Record::Disk(_) | Record::Volume(_) => true,
         },
-        Change::Delete(key) => {
-            !["assignment/", "leave/", "trash/", "snapshot/"].iter().any(|kind| key.starts_with(kind))
-        }
+        Change::Delete(key) => !["assignment/", "leave/", "trash/", "snapshot/", Staged::KEY]
+            .iter()
+            .any(|kind| key.starts_with(kind)),
     }
 }
 
@@ -270,6 +282,7 @@ fn names_leader(change: &Change, tip: &Records) -> bool {
 /// Whether carrying out this wish may make this change.
 fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
     match (wish, change) {
+        (Wish::Stage(_, wish), _) => explains(wish, id, change),
         (Wish::All(all), _) => {
             all.iter().enumerate().any(|(at, wish)| explains(wish, &Request::part_seed(id, at), change))
         }
@@ -503,7 +516,9 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::Check(..)
         | Wish::Snap(SnapWish::Remove(..))
         | Wish::Unchanged(..)
+        | Wish::Unstage { .. }
         | Wish::SettingsUnchanged(_) => true,
+        Wish::Stage(_, wish) => holds(wish, id, records),
         Wish::All(all) => {
             all.iter().enumerate().all(|(at, wish)| holds(wish, &Request::part_seed(id, at), records))
         }

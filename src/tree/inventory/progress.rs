@@ -32,6 +32,9 @@ pub struct Progress {
     pub detail: String,
     /// As in `pending`.
     pub pending: Vec<Pending>,
+    /// A write to it is accepted, and comes into force when its value has ended.
+    #[serde(default)]
+    pub staged: bool,
     /// As in `error`.
     pub error: String,
     /// When this box refused the last write to it, if that was a moment ago, in milliseconds since 1970.
@@ -77,6 +80,7 @@ impl Progress {
             name: volume.name.clone(),
             state: state.kind(),
             detail: ascii::line(&state::line_of(view, volume, &state)),
+            staged: view.intent.staged.as_ref().is_some_and(|it| it.changes(&volume.name)),
             error: ascii::line(&read_volume::error(view, args)?),
             refused_at_ms: view.refused_writes.get(&lane(name)).copied(),
             rollback_failure: status::snapshots::rollback_failure(volume).map(|why| ascii::line(&why)),

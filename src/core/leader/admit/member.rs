@@ -494,7 +494,8 @@ pub(super) fn bring(
             | Record::Trash(_)
             | Record::Snapshot(_)
             | Record::Stamp(_)
-            | Record::Done(_) => false,
+            | Record::Done(_)
+            | Record::Staged(_) => false,
         };
         if is_new {
             take(&mut tip, record.clone());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    intent::{Change, Intent, Txn, aliases::Aliases},
+    intent::{Intent, Txn, aliases::Aliases},
     refusal::{Errno, Kind, Refusal},
     values::names::{BoxName, VolumeName},
     wish::{Request, Wish},
@@ -34,12 +34,7 @@ pub(super) fn all(
 pub(super) fn last_of_each(mut txn: Txn) -> Txn {
     let mut seen = BTreeSet::new();
     txn.reverse();
-    txn.retain(|change| {
-        seen.insert(match change {
-            Change::Put(record) => record.key(),
-            Change::Delete(key) => key.clone(),
-        })
-    });
+    txn.retain(|change| seen.insert(change.key()));
     txn.reverse();
     txn
 }

@@ -52,7 +52,7 @@ impl Tip {
             Change::Put(Record::Volume(volume)) => drop(self.open.insert(volume.name.clone())),
             Change::Put(Record::Assignment(a)) => self.reopen_volume(&a.id),
             Change::Put(Record::Member(_) | Record::Pool(_) | Record::Group(_)) => self.reopen_all(),
-            Change::Put(Record::Removal(_) | Record::Disk(_) | Record::Cluster(_)) => {}
+            Change::Put(Record::Removal(_) | Record::Disk(_) | Record::Cluster(_) | Record::Staged(_)) => {}
             Change::Put(Record::Trash(_) | Record::Snapshot(_) | Record::Stamp(_) | Record::Done(_)) => {}
             Change::Delete(key) => match key.split_once('/') {
                 Some(("assignment", id)) => {

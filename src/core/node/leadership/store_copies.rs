@@ -23,7 +23,7 @@ use holdfast_model::{
     intent::{Change, Cluster, Intent, Record, Stamp, Txn},
     message::Message,
     mutant,
-    values::names::{BoxName, VolumeId},
+    values::names::BoxName,
 };
 
 use super::{Context, Effect, Lead, Leadership};
@@ -76,15 +76,6 @@ fn difference(old: &Intent, new: &Intent) -> Txn {
         new.into_iter().filter(|(key, record)| old.get(key) != Some(record)).map(|(_, r)| Change::Put(r)),
     );
     txn
-}
-
-/// Which copies of the store there are.
-fn is_about_meta(change: &Change) -> bool {
-    let key = match change {
-        Change::Put(record) => record.key(),
-        Change::Delete(key) => key.clone(),
-    };
-    matches!(key.split('/').collect::<Vec<_>>()[..], ["assignment" | "leave", VolumeId::META, ..])
 }
 
 /// `own` orders a copy of the store to be removed that `other` goes on with, as after a takeover. Its box may be at
@@ -235,7 +226,7 @@ impl Leadership {
                 let (base, granted) = (begun.base, begun.granted);
                 let mut txn = if granted { Txn::new() } else { difference(&tip.intent, &copy) };
                 let keeps_meta = begun.by_order || has_given_up_copy(&tip.intent, &copy);
-                txn.retain(|change| !keeps_meta || !is_about_meta(change));
+                txn.retain(|change| !keeps_meta || !change.is_about_meta());
                 txn.extend(leads.filter(|_| !granted));
                 txn.push(Change::Put(Record::Stamp(stamp)));
                 begun.base = base.max(copy.stamp);

@@ -14,7 +14,8 @@ use holdfast_model::{
 
 use super::{Context, Leadership, MetaVote};
 use crate::leader::{
-    assign::Tip, dual_primary::former_primary, locality, overwritten, recreate, trash::grow_older, verify,
+    admit::staging::unstage, assign::Tip, dual_primary::former_primary, locality, overwritten, recreate,
+    trash::grow_older, verify,
 };
 use snapshots::SnapshotLooks;
 
@@ -37,6 +38,11 @@ const CREATOR_AWAY_MS: u64 = 60_000;
 
 /// DRBD 8.4: how long the target of a migration has to open the device, and the source to close it.
 const HANDOVER_MS: u64 = 60_000;
+
+/// A staged request comes into force after so long if its writer's box is gone. After an election, that box may only seem so.
+const WRITER_AWAY_MS: u64 = 1_000;
+/// And after so long in any case: its daemon may have restarted.
+const STAGED_MAX_MS: u64 = 5_000;
 
 /// What is counted on the clock of this box. Each timer gets the tip while this box decides, and returns what
 /// is to be committed.
@@ -64,6 +70,8 @@ pub(super) struct Timers {
     /// When they are looked at next.
     services_ms: u64,
     snapshots: SnapshotLooks,
+    /// The token of the staged request, and since when it has been seen.
+    staged: Option<(u64, u64)>,
 }
 
 impl Leadership {
@@ -94,6 +102,17 @@ impl Leadership {
 
     pub(in crate::node) fn check_snapshots(&mut self, cx: &Context<'_>) {
         self.run(|timers, tip| timers.snapshots.look(cx, tip));
+    }
+
+    /// A request is staged, so nothing else may be committed.
+    pub(in crate::node) fn has_staged(&self) -> bool {
+        self.tip().is_some_and(|tip| tip.intent.staged.is_some())
+    }
+
+    /// Puts a staged request in force whose writer's box does not end it.
+    pub(in crate::node) fn end_abandoned_value(&mut self, cx: &Context<'_>, vote: MetaVote) {
+        let has_room = self.has_room(cx, vote);
+        self.run(|timers, tip| timers.check_staged(cx, tip.filter(|_| has_room)));
     }
 
     fn run(&mut self, timer: impl FnOnce(&mut Timers, Option<&Tip>) -> Option<Txn>) {
@@ -127,6 +146,17 @@ fn verify_interrupted(cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
 impl Timers {
     pub(super) fn new(now_ms: u64) -> Self {
         Self { trash_ms: now_ms, users_ms: now_ms, cut_off_ms: now_ms, ..Self::default() }
+    }
+
+    fn check_staged(&mut self, cx: &Context<'_>, tip: Option<&Tip>) -> Option<Txn> {
+        let seen = self.staged.take();
+        let (intent, staged) = tip.and_then(|tip| Some((&tip.intent, tip.intent.staged.as_ref()?)))?;
+        let (token, since_ms) =
+            seen.filter(|seen| seen.0 == staged.token).unwrap_or((staged.token, cx.now_ms));
+        self.staged = Some((token, since_ms));
+
+        let wait_ms = if cx.world.alive.contains(&staged.by) { STAGED_MAX_MS } else { WRITER_AWAY_MS };
+        (cx.now_ms >= since_ms + wait_ms).then(|| unstage(intent, token, true))
     }
 
     /// Removed volumes that have been kept for long enough go.

@@ -40,8 +40,9 @@ impl Node {
     /// A commit, for all who are linked. Who is out by it hears of that, and not of the next token, which may
     /// also be made of the request's digits.
     pub(in crate::node) fn tell_commit(&mut self, from: Stamp, txn: &Arc<Txn>) {
-        let is_secret =
-            |change: &&Change| matches!(change, Change::Put(Record::Cluster(_) | Record::Done(_)));
+        let is_secret = |change: &&Change| {
+            matches!(change, Change::Put(Record::Cluster(_) | Record::Done(_) | Record::Staged(_)))
+        };
         let told = |name: &BoxName| match self.is_out(name) {
             true => Arc::new(txn.iter().filter(|change| !is_secret(change)).cloned().collect()),
             false => Arc::clone(txn),

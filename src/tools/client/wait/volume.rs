@@ -48,7 +48,8 @@ impl<'a> Awaited<'a> {
         }
 
         for _ in 0..LOOKS.0 {
-            if !matches!(volume.look()?.state, VolumeState::Unsized | VolumeState::Undeployed) {
+            let now = volume.look()?;
+            if now.staged || !matches!(now.state, VolumeState::Unsized | VolumeState::Undeployed) {
                 return Ok(volume);
             }
             volume.check_not_refused()?;

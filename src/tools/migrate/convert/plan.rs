@@ -92,6 +92,7 @@ impl Plan {
             Record::Removal(order) => {
                 Some(format!("{} is still being removed from {}: wait for that", order.resource, order.on))
             }
+            Record::Staged(_) => Some("a write to the tree has not ended: wait for that".to_owned()),
             Record::Cluster(_)
             | Record::Member(_)
             | Record::Pool(_)
