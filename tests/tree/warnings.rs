@@ -13,6 +13,7 @@ use holdfast_model::{
         Known,
         setup::{Kernel, Setup},
     },
+    values::size::Size,
     wish::Request,
 };
 use holdfast_sim::{Command, Session, version};
@@ -94,6 +95,34 @@ fn a_hypervisor_is_told_the_filter_that_it_lacks() {
     tell(&mut view, "box2", |setup| setup.lvm_sees_guests = true);
     let health = read(&view, "health");
     assert!(health.starts_with("ok\nadvice: box2: ") && health.contains("\"r|^/dev/drbd|\""), "{health}");
+}
+
+#[test]
+fn a_size_whose_bitmaps_do_not_fit_into_memory_is_refused() {
+    let mut view = cluster();
+    // On DRBD 9, each 1G takes 224K.
+    for on in ["box1", "box2", "box3"] {
+        tell(&mut view, on, |setup| setup.memory = Some(Size(16 << 20)));
+    }
+    let is_refused = |view: &mut View| {
+        let refusal = write(view, "volumes/db/size", "60G", 0).unwrap_err();
+        assert!(refusal.errno == Errno::NoSpace && refusal.text.contains("has 16M of memory"), "{refusal}");
+    };
+    is_refused(&mut view);
+    write(&mut view, "volumes/db/size", "50G", 0).unwrap();
+    is_refused(&mut view);
+}
+
+#[test]
+fn a_kernel_that_damages_thin_pools_is_named_where_there_is_one() {
+    let mut view = cluster();
+    tell(&mut view, "box2", |setup| setup.has_thin_fault = true);
+    assert_eq!(read(&view, "health"), "ok\n");
+    world::change_report(&mut view, "box2", |report| {
+        let Known::Known(vgs) = &mut report.vgs else { panic!("its pools are known") };
+        vgs.get_mut("main").unwrap().thin = Some(Default::default());
+    });
+    assert!(read(&view, "health").contains("advice: box2 runs a kernel in which a large discard"));
 }
 
 #[test]

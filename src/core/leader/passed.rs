@@ -13,6 +13,8 @@ use holdfast_model::{
 pub enum Cause {
     /// Its pool is too full.
     Room,
+    /// Its memory cannot hold the copy's bitmaps.
+    Memory,
     /// It has no disk in the pool.
     NoDisk,
     /// Its disks have another sector size.
@@ -83,6 +85,8 @@ fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -
     match cause {
         Cause::Room if intent.assignments.contains_key(&volume.id) => "add disks".to_owned(),
         Cause::Room => "choose a smaller size, or add disks".to_owned(),
+        Cause::Memory if intent.assignments.contains_key(&volume.id) => format!("add memory to {on}"),
+        Cause::Memory => format!("choose a smaller size, or add memory to {on}"),
         Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
         Cause::Blocks => {
             "use disks with the same sector size (see sector-size in /cluster/README)".to_owned()

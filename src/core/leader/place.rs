@@ -39,6 +39,8 @@ pub struct Want<'a> {
     pub zones: Option<&'a Zones>,
     /// What the LVs of a replica take.
     pub size: Size,
+    /// The memory for its bitmaps.
+    pub bitmaps: Size,
     /// How much of that is used once it is synced.
     pub data: Size,
     /// [`Assignment::block_bytes`]
@@ -64,7 +66,7 @@ pub struct Want<'a> {
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
 
 /// In this order: the first that refuses is the reason given.
-const FILTERS: [(Filter, Cause); 15] = [
+const FILTERS: [(Filter, Cause); 16] = [
     (stays, Cause::Leaves),
     (is_named, Cause::Place),
     (is_in_a_zone, Cause::Place),
@@ -80,6 +82,7 @@ const FILTERS: [(Filter, Cause); 15] = [
     (has_sector_size, Cause::Blocks),
     (has_room, Cause::Room),
     (holds_data, Cause::Room),
+    (has_memory, Cause::Memory),
 ];
 
 fn stays(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> {
@@ -196,6 +199,26 @@ fn holds_data(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), 
     })
 }
 
+fn has_memory(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    // A copy that changes pools within its box has its bitmaps already.
+    let has_copy = world.intent.assignments.get(want.id).is_some_and(|a| a.replicas().any(|on| on == name));
+    lacks_memory(world, name, want.bitmaps, want.drbd).filter(|_| !has_copy).map_or(Ok(()), Err)
+}
+
+/// Why the box cannot hold so many `more` bytes of DRBD's bitmaps, which are never swapped out. They may take three quarters of
+/// its memory.
+pub fn lacks_memory(world: &World<'_>, name: &BoxName, more: Size, drbd: DrbdVersion) -> Option<String> {
+    let memory = world.reports.get(name)?.setup.as_ref()?.memory?;
+    let needed = world.intent.bitmaps_on(name, drbd).plus(more);
+    (needed.bytes() > memory.bytes() / 4 * 3).then(|| {
+        format!(
+            "{name} has {} of memory, and DRBD's bitmaps would take {} of it",
+            memory.about(),
+            needed.about()
+        )
+    })
+}
+
 /// The box passes the filters that depend on neither its free space nor the operator's rules, and that time does not change.
 pub fn suits(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> bool {
     [stays as Filter, has_same_drbd, has_free_numbers, has_pool, has_sector_size]
@@ -306,12 +329,17 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
         (gone || removal.for_snapshot) && !removal.is_linked() && report.resource(&removal.resource).is_none()
     };
     !a.legs.contains_key(name)
-        && world.alive.contains(name)
+        && can_have_leg(world, a, name, drbd)
+        && !world.intent.removals_of(&a.id).any(|(_, l)| &l.on == name && !is_away(l))
+        && has_node_id(world.intent, a)
+}
+
+/// The box is there, and nothing in its system keeps it from having a leg.
+pub fn can_have_leg(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVersion) -> bool {
+    world.alive.contains(name)
         && clash(world, a, name).is_none()
         && !(a.forced_blocks && sectors::lacks_block_size(world, name))
         && world.drbd(name).is_some_and(|v| v.is_9() == drbd.is_9())
-        && !world.intent.removals_of(&a.id).any(|(_, l)| &l.on == name && !is_away(l))
-        && has_node_id(world.intent, a)
 }
 
 /// The box that votes without a replica: of those that could, the safest, and then the one with the fewest legs.

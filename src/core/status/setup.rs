@@ -34,7 +34,8 @@ pub fn advice(view: &View) -> impl Iterator<Item = String> {
     let kernels = view.reports.iter().map(|(name, report)| kernel(view, name, report.setup.as_ref()?));
     let each =
         kernels.chain(all(view).flat_map(|(name, setup)| [module(view, name, setup), guests(name, setup)]));
-    each.chain([faulty_drbd(view), old_utils(view), clocks(view), large_packets(view)]).flatten()
+    each.chain([faulty_drbd(view), faulty_thin(view), old_utils(view), clocks(view), large_packets(view)])
+        .flatten()
 }
 
 /// What is to be put right before this box reboots.
@@ -117,6 +118,19 @@ fn faulty_drbd(view: &View) -> Option<String> {
 
     Some(format!(
         "{name} runs DRBD {drbd}, which can {fault}: install {RECOMMENDED} on each box that runs this version"
+    ))
+}
+
+fn faulty_thin(view: &View) -> Option<String> {
+    let has_thin_pool = |name| {
+        let vgs = view.current(name).and_then(|report| report.vgs.known());
+        vgs.is_some_and(|vgs| vgs.values().any(|vg| vg.thin.is_some() && !vg.zpool))
+    };
+    let (name, _) = all(view).find(|(name, setup)| setup.has_thin_fault && has_thin_pool(*name))?;
+
+    Some(format!(
+        "{name} runs a kernel in which a large discard can damage a thin pool (CVE-2026-46107): install Debian's current \
+         kernel on each box that runs this one, and reboot them one at a time"
     ))
 }
 

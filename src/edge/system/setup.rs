@@ -1,4 +1,4 @@
-//! Looks at the system around holdfast: host name, MTUs, speeds of links, the next kernel and DRBD module, LVM's filters.
+//! Looks at the system around holdfast: host name, memory, MTUs, speeds of links, the next kernel and DRBD module, LVM's filters.
 //!
 //! What must not go in: what is wrong with any of it (core/status/setup.rs).
 
@@ -18,7 +18,8 @@ use std::{
 };
 
 use holdfast_model::drbd::DrbdVersion;
-use holdfast_model::report::setup::{Kernel, LOOK_EVERY_S, Setup};
+use holdfast_model::report::setup::{Kernel, LOOK_EVERY_S, Setup, has_thin_fault};
+use holdfast_model::values::size::Size;
 
 use crate::run::{Cmd, Programs, Tool, find, run};
 
@@ -60,6 +61,9 @@ fn look(programs: &Programs) -> Setup {
         host_name: host_name(),
         large_mtus: by_address(|dir| number(&dir.join("mtu")).filter(|mtu| *mtu > PLAIN_MTU)),
         links_mbit: by_address(speed_mbit),
+        memory: nix::sys::sysinfo::sysinfo().ok().map(|system| Size(system.ram_total())),
+        has_thin_fault: nix::sys::utsname::uname()
+            .is_ok_and(|it| has_thin_fault(&it.version().to_string_lossy())),
         next_kernel: next_kernel(root),
         unloaded_drbd: installed_drbd().and_then(|modinfo| unloaded_drbd(root, &modinfo)),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())

@@ -23,7 +23,7 @@ use crate::{
         clones, dropped,
         last_copy::{self, Left, check_has_copy},
         passed::{no_place, reasons, remedies},
-        place::Wanted,
+        place::{Wanted, lacks_memory},
         replicas::{
             continue_alone, find_places, find_places_later, leaving_copy, removal, staying, take_leg,
         },
@@ -148,13 +148,18 @@ pub(super) fn check_growth(
         })
     };
     let lacking: Vec<_> = legs.filter_map(short).collect();
-    if lacking.is_empty() {
-        return Ok(());
+    if !lacking.is_empty() {
+        let text = format!("{what} cannot grow to \"{size}\": {}; add disks there", lacking.join("; "));
+        return refuse(Errno::NoSpace, text);
     }
-    refuse(
-        Errno::NoSpace,
-        format!("{what} cannot grow to \"{size}\": {}; add disks there", lacking.join("; ")),
-    )
+
+    let bitmaps = Size(later.bitmap_bytes(drbd.is_9()).saturating_sub(a.bitmap_bytes(drbd.is_9())));
+    a.replicas().find_map(|on| lacks_memory(world, on, bitmaps, drbd)).map_or(Ok(()), |why| {
+        refuse(
+            Errno::NoSpace,
+            format!("{what} cannot grow to \"{size}\": {why}; choose a smaller size, or add memory"),
+        )
+    })
 }
 
 /// Replicas are wanted that there are not: more, or elsewhere.

@@ -7,7 +7,7 @@ use holdfast_model::{
     intent::{Assignment, Duty, Volume},
     layout::Layout,
     storage::lv_sizes::lvs_size_for,
-    values::names::BoxName,
+    values::{names::BoxName, size::Size},
 };
 
 use crate::{
@@ -148,6 +148,7 @@ fn want<'a>(world: &World<'_>, a: &'a Assignment, wanted: &Wanted<'a>) -> Want<'
         only,
         zones,
         size,
+        bitmaps: Size(a.bitmap_bytes(drbd.is_9())),
         data: world.space_for(a, pool, size),
         block_bytes: a.block_bytes,
         mixed_sectors: mixed_sectors || a.forced_blocks,
