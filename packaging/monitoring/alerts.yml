@@ -69,7 +69,7 @@ groups:
         expr: |
           max without (instance) (holdfast_problem{severity!="advice",
             code!~"box-away|no-leader|volume-stopped|volume-frozen|request-hung|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
-            code!~"backup-unready|backup-failed|backup-stale",
+            code!~"backup-unready|backup-failed|backup-stale|initial-sync",
             code!~"disk-failing|disk-unusable|storage-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
         for: 15m
         annotations:

@@ -198,7 +198,7 @@ fn nothing_is_pending_only_when_every_device_has_grown() {
 
 /// Monitoring goes by the first line of `health`. Looked at all the time, on every box.
 #[test]
-fn a_copy_that_joins_is_no_problem() {
+fn health_says_no_more_of_a_copy_that_joins_than_that_it_is_awaited() {
     for (major, replicas, change) in [
         (8, 1, "replicas=2 place=box1,box4"),
         (9, 2, "replicas=3 place=box1,box2,box3"),
@@ -218,14 +218,21 @@ fn a_copy_that_joins_is_no_problem() {
         for ms in (0..8_000).step_by(5) {
             for on in 1..=4 {
                 let health = ask(&format!("on box{on} cat health"));
-                let is_single = |line: &String| replicas == 1 && line.contains("only one usable copy of 2");
+                let is_more = change.contains("replicas=");
+                let is_awaited = |line: &String| {
+                    is_more
+                        && (line.contains("copies can be used until")
+                            || line.contains("only one usable copy of 2"))
+                        || line.contains("has no third quorum vote yet")
+                };
                 assert!(
-                    health[0] == "ok" || health.iter().all(is_single),
+                    health[0] == "ok" || health.iter().all(is_awaited),
                     "DRBD {major}, {change}: {ms} ms: {health:?}"
                 );
             }
             ask("run 5ms");
         }
         assert_eq!(ask("cat volumes/db/state"), ["ready"]);
+        assert_eq!(ask("cat volumes/db/health"), ["ok"]);
     }
 }

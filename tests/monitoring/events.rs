@@ -91,7 +91,7 @@ fn a_purge_for_space_is_logged_once() {
 }
 
 #[test]
-fn a_burst_of_creates_is_no_problem_until_something_fails() {
+fn a_burst_of_creates_alerts_nobody_until_something_fails() {
     for drbd in [8, 9] {
         let mut site = Site::new(&format!("cluster 3 {drbd} 2T"));
         site.session.world.boxes.iter_mut().for_each(|it| it.zeroes = false);
@@ -107,9 +107,14 @@ fn a_burst_of_creates_is_no_problem_until_something_fails() {
         site.run("run 90s");
         let (story, health) = (story(&mut site), site.read("health"));
         assert!(!story.iter().any(|it| it.starts_with("problem") || it.ends_with("reduced")), "{story:#?}");
-        assert!(health.starts_with("ok\n") && health.contains("(v0, v1, v2, v3, v4 and 5 more)"), "{health}");
-        assert!(site.read("metrics").contains("holdfast_problems{severity=\"warning\"} 0"));
+        assert_eq!(health.matches("until the initial sync ends").count(), 10, "{health}");
+        assert!(site.read("metrics").contains("holdfast_problems{severity=\"warning\"} 10"));
         site.run("power-off box3; run 30s");
-        assert!(site.status().problems.iter().any(|it| it.path.starts_with("volumes/v")));
+        assert!(
+            site.status()
+                .problems
+                .iter()
+                .any(|it| it.path.starts_with("volumes/v") && it.code != "initial-sync")
+        );
     }
 }

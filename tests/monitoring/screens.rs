@@ -47,7 +47,7 @@ fn each_fault_shows_its_cause_and_command() {
         let text = after(&mut screen(&mut fault.happen(), FULL), &[]);
         golden(format!("tests/monitoring/screens/{}.txt", fault.code), &masked(&text));
         assert!(
-            text.lines().nth(2).unwrap().ends_with(&format!("{}  $ {}", fault.code, fault.command)),
+            text.lines().any(|line| line.ends_with(&format!("{}  $ {}", fault.code, fault.command))),
             "{text}"
         );
     }

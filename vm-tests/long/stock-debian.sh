@@ -197,7 +197,6 @@ three_boxes() {
     for n in 2 3; do eventually 60 at n1 "grep -x claimed /cluster/nodes/n$n/disks/vdb/state"; done
     is_well n1
     volume n1 "size=64M place=n1,n2"
-    # health is ok during the initial sync.
     eventually 120 at n1 "holdfast wait --synced --timeout 30 db"
     for n in 3 2 1; do
         say "$1: n$n of three boxes reboots"

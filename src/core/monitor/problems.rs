@@ -61,7 +61,9 @@ impl Problems {
 
     /// The changes that have lasted long enough by now.
     pub fn settled(&mut self, now_ms: u64) -> Vec<Entry> {
-        let appeared = self.current.keys().filter(|key| !self.open.contains_key(key));
+        // Each new volume would send two mails.
+        let notable = self.current.iter().filter(|(_, it)| !it.is(Code::InitialSync)).map(|(key, _)| key);
+        let appeared = notable.filter(|key| !self.open.contains_key(key));
         let cleared = self.open.keys().filter(|key| !self.current.contains_key(key));
         let since = |key: &Key| (key.clone(), self.differs_ms.get(key).copied().unwrap_or(now_ms));
         let (due, waiting): (BTreeMap<_, _>, _) =

@@ -18,8 +18,11 @@ use super::differences;
 use super::{
     advised::{advised, not_yet},
     cause::{Cause, Stop},
-    hung, initial_sync, last_copy, mounts, network, placing,
+    hung, initial_sync, last_copy, mounts, network,
+    pending::{lacks_vote, still_voted_for},
+    placing,
     problem::{CLUSTER, Code, Problem},
+    redundancy::usable_copies,
     state::{State, resource_state, spare, volume_state},
 };
 use crate::{
@@ -102,15 +105,21 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
     if let Some(assignment) = assignment {
         lines.extend(Code::SingleCopy.each(&about, last_copy::single(view, volume, assignment, &state)));
         lines.extend(Code::SingleCopy.each(&about, unreturned_votes(view, assignment, &about, &state)));
-        if initial_sync::is_running(view, volume, &state) {
-            lines.clear();
+        if lines.is_empty() {
+            lines.extend(Code::VolumeDegraded.each(&about, resyncing(view, volume, assignment, &state)));
+        }
+        if !lines.is_empty() && initial_sync::is_running(view, volume, &state) {
+            lines = vec![initial_sync::problem(view, volume, &about)];
         }
         lines.extend(Code::CopyBlocked.each(&about, waits_for_close(view, volume, assignment, &about)));
         lines.extend(Code::CopyMisplaced.each(&about, placing::problems(view, volume, assignment, &about)));
         lines.extend(Code::PrimaryAway.each(&about, held_by_away(view, volume, &about)));
         lines.extend(Code::PrimaryAway.each(&about, contested(view, volume, assignment, &about)));
         lines.extend(Code::CopyBlocked.each(&about, unborn(view, assignment, &about)));
-        lines.extend(Code::VoteMissing.each(&about, network::without_link(view, assignment, &about)));
+        let vote = network::without_link(view, assignment, &about);
+        lines.extend(
+            Code::VoteMissing.each(&about, vote.or_else(|| awaits_vote(view, volume, assignment, &state))),
+        );
         lines.extend(Code::CopyMaybeStale.each(&about, perhaps_old(view, assignment, &about)));
         lines.extend(differences::problem(view, assignment, &about));
         lines.extend(Code::CopyBlocked.each(&about, waited_for(view, assignment, &about)));
@@ -124,6 +133,31 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
         lines.extend(Code::FilesystemStopped.each(&about, mounts::stopped(view, assignment, &about)));
     }
     lines
+}
+
+/// A requested copy cannot be used yet, though no box or disk is missing.
+fn resyncing(view: &View, volume: &Volume, a: &Assignment, state: &State) -> Option<String> {
+    let is_at_work = matches!(state, State::Syncing(_) | State::Moving(_) | State::Waiting | State::Growing);
+    let (usable, asked) =
+        (is_at_work.then(|| usable_copies(view, a).len())?, view.intent.replicas_of(volume));
+    (usable < asked.into()).then(|| {
+        format!(
+            "volumes/{0}: only {usable} of its {asked} copies can be used until the resync ends: to wait for that, \
+             holdfast wait --synced {0}",
+            volume.name
+        )
+    })
+}
+
+/// All copies are there, and a vote is possible that does not count yet.
+fn awaits_vote(view: &View, volume: &Volume, a: &Assignment, state: &State) -> Option<String> {
+    (*state == State::Ready && lacks_vote(view, a)).then(|| {
+        format!(
+            "volumes/{0}: has no third quorum vote yet, so it does not survive a partition safely: to wait for that, \
+             holdfast wait --synced {0}",
+            volume.name
+        )
+    })
 }
 
 fn why_stopped(view: &View, a: &Assignment, state: &State) -> Option<Cause> {
@@ -361,9 +395,7 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
 
 /// 8.4: the copies are in sync again, but until the votes are returned, only one of them could continue alone.
 fn unreturned_votes(view: &View, a: &Assignment, about: &str, state: &State) -> Option<String> {
-    let has_two_good_copies = *state == State::Ready && a.is_fenced() && a.replicas().count() == 2;
-    let side =
-        &view.all_current().find_map(|(_, it)| it.votes.get(&a.id)).filter(|_| has_two_good_copies)?.side;
+    let side = still_voted_for(view, a).filter(|_| *state == State::Ready)?;
     Some(format!(
         "{about}: only one usable copy of 2, on {side}, for which the boxes still vote: keep {side} running for some more seconds"
     ))

@@ -19,7 +19,7 @@ use super::{
     cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
     disks::{handed_over, incomplete},
-    initial_sync, mounts, network, orphan_lvs, placing,
+    mounts, network, orphan_lvs, placing,
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::trouble_line,
@@ -42,7 +42,7 @@ pub fn health(view: &View) -> Vec<String> {
     problems(view).into_iter().map(|problem| problem.text).collect()
 }
 
-/// All problems that this box knows of, causes before their effects. A resync is one only while a single copy is usable.
+/// All problems that this box knows of, causes before their effects.
 pub fn problems(view: &View) -> Vec<Problem> {
     problems_with(view, &Vec::from_iter(view.intent.volumes.values()))
 }
@@ -103,7 +103,6 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
         .chain(wipe::advice(view))
         .chain(unverified(view))
-        .chain(initial_sync::advice(view))
         .chain(snapshots::advice(view))
         .chain(backups::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))

@@ -1,17 +1,14 @@
-//! A new volume that is still getting its copies has lost nothing, so that is advice and raises no alert.
+//! A new volume that is still getting its copies has lost nothing, so its problem has a code that raises no alert.
 
 use holdfast_model::{intent::Volume, step::lane};
 
 use super::{
-    last_copy::single,
     placing::no_place,
-    problem::{CLUSTER, Code, Problem},
-    state::{State, resource_state, volume_state},
+    problem::{Code, Problem},
+    redundancy::usable_copies,
+    state::{State, resource_state},
 };
 use crate::world::view::View;
-
-/// The advice names this many volumes.
-const NAMED: usize = 5;
 
 /// The volume is new, and its missing copies are syncing or wait for their turn.
 pub(super) fn is_running(view: &View, volume: &Volume, state: &State) -> bool {
@@ -23,25 +20,14 @@ pub(super) fn is_running(view: &View, volume: &Volume, state: &State) -> bool {
     })
 }
 
-/// One line for all of them that depend on a single copy.
-pub(super) fn advice(view: &View) -> Option<Problem> {
-    let name = |id| {
-        let a = view.intent.assignments.get(id)?;
-        let volume = view.intent.volume_of(a)?;
-        let state = volume_state(view, volume);
-        single(view, volume, a, &state)
-            .filter(|_| is_running(view, volume, &state))
-            .map(|_| volume.name.as_str())
-    };
-    let mut names: Vec<_> = view.new.keys().filter_map(name).collect();
-    names.sort_unstable();
-    let first = *names.first()?;
-    let more = if names.len() > NAMED { format!(" and {} more", names.len() - NAMED) } else { String::new() };
-    names.truncate(NAMED);
+/// The one line of such a volume, in place of those about its missing copies.
+pub(super) fn problem(view: &View, volume: &Volume, about: &str) -> Problem {
+    let usable = view.intent.assignments.get(&volume.id).map_or(0, |a| usable_copies(view, a).len());
     let text = format!(
-        "new volumes have only one usable copy until their initial sync ends ({}{more}): to wait for that, \
-         holdfast wait --synced {first}",
-        names.join(", ")
+        "{about}: is new, and {usable} of its {} copies can be used until the initial sync ends: to wait for that, \
+         holdfast wait --synced {}",
+        view.intent.replicas_of(volume),
+        volume.name
     );
-    Some(Code::SyncAdvice.at(CLUSTER, text))
+    Code::InitialSync.at(about, text)
 }

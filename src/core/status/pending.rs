@@ -1,7 +1,7 @@
 //! What was asked of a volume and is not so yet, whatever its state is called: `pending`, for `holdfast wait`.
 
 use holdfast_model::{
-    drbd::{DrbdVersion, Peer, res_file::may_fence, vote::majority},
+    drbd::{Peer, res_file::may_fence, vote::majority},
     intent::{Assignment, Duty, Volume},
     step::lane,
     values::names::BoxName,
@@ -15,10 +15,9 @@ use super::{
 };
 use crate::{
     leader::{
-        place::Wanted,
+        place::{Wanted, can_have_leg},
         replicas::check_tie_breaker,
         snapshots::{is_rolling_back, is_to_grow, is_under_way},
-        taken::clash,
     },
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
@@ -44,8 +43,8 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<Pending> {
     let is_unasked = drains || volume.automatic_aim().is_some();
     let moves = volume.aim.is_some() && !volume.aim_is_automatic
         || !is_unasked && (is_moving(view, volume, a) || is_clearing(view, volume, a));
-    let drbd = a.replicas().find_map(|on| world.drbd(on));
-    let vote = drbd.is_some_and(|drbd| lacks_vote(view, a, drbd));
+    let vote = lacks_vote(view, a)
+        || still_voted_for(view, a).is_some() && volume_state(view, volume) == State::Ready;
     [
         (Pending::Size, size),
         (Pending::Move, moves),
@@ -145,20 +144,23 @@ fn has_old_device(view: &View, volume: &Volume, on: &BoxName) -> bool {
     })
 }
 
+/// DRBD 8.4: the one of two copies for which a box has voted, and not yet taken that back.
+pub(super) fn still_voted_for<'a>(view: &'a View, a: &Assignment) -> Option<&'a BoxName> {
+    let grant = view.all_current().find_map(|(_, report)| report.votes.get(&a.id))?;
+    (a.is_fenced() && a.replicas().count() == 2).then_some(&grant.side)
+}
+
 /// The boxes that are there can give it a vote that decides between its copies, and have not yet.
-fn lacks_vote(view: &View, a: &Assignment, drbd: DrbdVersion) -> bool {
+pub(super) fn lacks_vote(view: &View, a: &Assignment) -> bool {
     let (world, members) = (view.world(), &view.intent.members);
+    let Some(drbd) = a.replicas().find_map(|on| world.drbd(on)) else { return false };
     if !drbd.is_9() {
         return !a.is_fenced() && may_fence(a, members, drbd) && view.alive.len() >= majority(members.len());
     }
     if !a.replicas().count().is_multiple_of(2) {
         return false;
     }
-    let can = |on: &BoxName| {
-        view.alive.contains(on)
-            && clash(&world, a, on).is_none()
-            && world.drbd(on).is_some_and(DrbdVersion::is_9)
-    };
+    let can = |on: &BoxName| can_have_leg(&world, a, on, drbd);
     let breakers: Vec<_> = Replica::all(&world, a).filter(|leg| leg.leg.only_votes()).collect();
     if breakers.is_empty() {
         return view.intent.staying().any(|member| can(&member.name) && !a.legs.contains_key(&member.name));

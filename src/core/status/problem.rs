@@ -176,6 +176,8 @@ codes! {
         "A volume has fewer UpToDate copies than requested.";
     SingleCopy = "single-copy", Warning, "cat {path}/status",
         "A replicated volume has one usable copy.";
+    InitialSync = "initial-sync", Warning, "holdfast wait --synced {name}",
+        "A new volume lacks a usable copy until its initial sync ends. Events, hooks and the shipped alerts ignore this.";
     CopyMaybeStale = "copy-maybe-stale", Warning, "cat {path}/status",
         "Without quorum, this box cannot tell whether the unreachable copy is newer than its own.";
     CopyUnverified = "copy-unverified", Warning, "cat {path}/checked",
@@ -185,7 +187,7 @@ codes! {
     CopyMisplaced = "copy-misplaced", Warning, "cat {path}/spec",
         "The placement rules cannot be met.";
     VoteMissing = "vote-missing", Warning, "cat {path}/status",
-        "A tie-breaker, client or voter is disconnected, or has lost its record of which copy is current.";
+        "A volume has no third vote yet; or a tie-breaker, client or voter is disconnected, or has lost its record of which copy is current.";
     SnapshotFailed = "snapshot-failed", Warning, "grep . {path}/snapshots/*/state",
         "A snapshot has failed or is unreadable.";
     RollbackFailed = "rollback-failed", Warning, "cat {path}/from",
@@ -215,9 +217,7 @@ codes! {
     WipeAdvice = "wipe-advice", Advice, "echo all > {path}/wipe",
         "The free space of a thick pool may hold deleted data.";
     ServiceAdvice = "service-advice", Advice, "cat health",
-        "A service has no automatic failover, or has failed to start on a box or to migrate there.";
-    SyncAdvice = "sync-advice", Advice, "cat status",
-        "New volumes have one usable copy until their initial sync ends.";
+        "A service has no automatic failover, would leave state behind in one, or has failed to start on a box or to migrate there.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",
         "A group from an older version has no verification schedule.";
     BackupPlanAdvice = "backup-plan-advice", Advice, "cat {path}/backup",
