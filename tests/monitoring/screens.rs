@@ -46,8 +46,10 @@ fn each_fault_shows_its_cause_and_command() {
     for fault in FAULTS {
         let text = after(&mut screen(&mut fault.happen(), FULL), &[]);
         golden(format!("tests/monitoring/screens/{}.txt", fault.code), &masked(&text));
+        // The resync that makes it miss its schedule comes first.
+        let row = if fault.code == "schedule-missed" { 5 } else { 2 };
         assert!(
-            text.lines().any(|line| line.ends_with(&format!("{}  $ {}", fault.code, fault.command))),
+            text.lines().nth(row).unwrap().ends_with(&format!("{}  $ {}", fault.code, fault.command)),
             "{text}"
         );
     }
