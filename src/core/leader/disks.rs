@@ -122,7 +122,7 @@ pub(crate) fn disks(world: &World<'_>) -> Txn {
         for (name, disk) in disks.into_iter().flatten() {
             let there = world.intent.disks.get(&DiskWish::key(on, &disk.ident));
             let wish = match there {
-                Some(wish) if !is_order_over(wish, disk) => seen_in_pool(world, on, name, disk, wish),
+                Some(wish) if !is_order_over(wish, disk) => as_seen(world, on, name, disk, wish),
                 // Its group was never adopted, and is another now.
                 Some(wish) if wish.adopt.is_some() && !matches!(disk.standing, Standing::Claimed(_)) => {
                     txn.push(Change::Delete(DiskWish::key(on, &disk.ident)));
@@ -154,21 +154,20 @@ fn brought_along(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) 
         .then(|| DiskWish::of(on.clone(), name.clone(), disk, Some(pool.clone())))
 }
 
-/// Its serial and its slot, where they were not known or are others; not while two disks call themselves so.
-fn seen_in_pool(
+/// The record with the disk's current name, which any boot can change, and with its serial and slot while it is in the
+/// pool. None if those are recorded, or if two disks have its identity.
+fn as_seen(
     world: &World<'_>,
     on: &BoxName,
     name: &DiskName,
     disk: &Disk,
     wish: &DiskWish,
 ) -> Option<DiskWish> {
-    let is_same = (&wish.serial, &wish.path) == (&disk.serial, &disk.path);
-    let is_seen = matches!(disk.standing, Standing::Claimed(_)) && !disk.path.is_empty() && !is_same;
-    (is_seen && twin(world, on, name, disk).is_none()).then(|| DiskWish {
-        serial: disk.serial.clone(),
-        path: disk.path.clone(),
-        ..wish.clone()
-    })
+    let mut seen = DiskWish { name: name.clone(), ..wish.clone() };
+    if matches!(disk.standing, Standing::Claimed(_)) && !disk.path.is_empty() {
+        (seen.serial, seen.path) = (disk.serial.clone(), disk.path.clone());
+    }
+    (&seen != wish && twin(world, on, name, disk).is_none()).then_some(seen)
 }
 
 fn is_order_over(wish: &DiskWish, disk: &Disk) -> bool {

@@ -90,7 +90,10 @@ fn place<'a>(view: &'a View, cause: &'a Problem) -> Place<'a> {
     let on = parts.next().unwrap_or_default();
     let pool = match parts.next().zip(parts.next()) {
         Some(("disks", name)) => {
-            let disk = view.intent.disks.values().find(|it| it.on.as_str() == on && it.name.as_str() == name);
+            // Another disk can have the name of a missing one.
+            let named =
+                view.intent.disks.values().filter(|it| it.on.as_str() == on && it.name.as_str() == name);
+            let disk = named.min_by_key(|it| view.world().is_plugged_in(it));
             disk.and_then(|disk| Some(disk.pool.as_ref()?.as_str()))
         }
         pool => pool.map(|(_, name)| name),

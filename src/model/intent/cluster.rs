@@ -341,7 +341,7 @@ pub struct DiskWish {
     pub on: BoxName,
     /// Which disk.
     pub ident: DiskIdent,
-    /// What the box's kernel called it then; for people.
+    /// What the box's kernel called it last; for people.
     pub name: DiskName,
     /// The serial that is printed on it, and the slot that it was in when it was seen in the pool last: so
     /// that it is found when it is dead.

@@ -132,7 +132,8 @@ impl Checker {
             // An order to wipe it was for that once; or a pool takes it, of which nothing was said before.
             Change::Put(Record::Disk(new)) => match tip.get(&DiskWish::key(&new.on, &new.ident)) {
                 Some(Record::Disk(old)) => {
-                    let seen = DiskWish { serial: new.serial.clone(), path: new.path.clone(), ..old.clone() };
+                    let DiskWish { name, serial, path, .. } = new.clone();
+                    let seen = DiskWish { name, serial, path, ..old.clone() };
                     *new == seen || *new == DiskWish { wipe: None, adopt: None, ..old.clone() }
                 }
                 Some(_) | None => new.wipe.is_none() && new.adopt.is_none() && new.pool.is_some(),
