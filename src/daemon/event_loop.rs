@@ -98,8 +98,8 @@ pub struct Edges {
     pub observers: Observers,
     /// See [`batches::recounts`].
     pub recounts: Sender<String>,
-    /// See [`batches::epochs`].
-    pub epochs: Sender<String>,
+    /// See [`batches::link_checks`].
+    pub link_checks: Sender<String>,
     /// See [`vouches::start`].
     pub vouches: Sender<Vouches>,
     /// Other boxes.
@@ -380,7 +380,7 @@ impl Daemon {
                 self.start_jobs();
             }
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
-            Output::CloseEpoch(resource) => drop(self.edges.epochs.send(resource)),
+            Output::CheckLinks(resource) => drop(self.edges.link_checks.send(resource)),
             Output::Observe(Source::Vgs, request) => {
                 self.debounce.cover(Instant::now());
                 if self.in_burst {

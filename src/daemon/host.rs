@@ -62,8 +62,8 @@ pub trait Host: Send + Sync {
         Ok(())
     }
 
-    /// See [`Output::CloseEpoch`](holdfast_core::node::Output::CloseEpoch). Blocks. Only a real kernel needs it.
-    fn close_epochs(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
+    /// See [`Output::CheckLinks`](holdfast_core::node::Output::CheckLinks). Blocks. Only a real kernel needs it.
+    fn drop_stuck_links(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
         Ok(())
     }
 }
@@ -253,8 +253,8 @@ impl Host for RealHost {
         self.drbd.have_peers_count(resources)
     }
 
-    fn close_epochs(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
-        self.drbd.close_epochs(resources)
+    fn drop_stuck_links(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
+        self.drbd.drop_stuck_links(resources)
     }
 
     fn observe(&self, source: Source) -> Facts {

@@ -10,7 +10,6 @@ mod activity_log;
 mod answers;
 mod dry_run;
 mod dual_primary;
-mod epochs;
 pub mod events;
 pub mod fence_socket;
 pub mod files;
@@ -28,6 +27,7 @@ mod quorum;
 mod resize;
 mod resync;
 pub mod sampler;
+mod stuck_links;
 mod verify;
 
 use std::{

@@ -512,6 +512,12 @@ impl Resource {
         devices.filter(|(_, device)| device.disk == DiskState::Diskless)
     }
 
+    /// The node ids of the peers to which replication is in that state.
+    pub fn peers_in(&self, state: ReplicationState) -> impl Iterator<Item = u8> {
+        let is_in = move |peer: &Peer| peer.device().is_some_and(|device| device.replication == state);
+        self.peers.iter().filter(move |(_, peer)| is_in(peer)).map(|(id, _)| *id)
+    }
+
     /// DRBD 9 says that it has no quorum here.
     pub fn lacks_quorum(&self) -> bool {
         self.device().is_some_and(|device| device.quorum == Some(false))

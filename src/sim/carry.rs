@@ -83,7 +83,7 @@ impl World {
             Output::Stopped => self.after(1, Ev::End(at, life)),
             Output::Run(job) => self.start_job(at, job),
             // The model's kernels count at once.
-            Output::Recount(_) | Output::CloseEpoch(_) => {}
+            Output::Recount(_) | Output::CheckLinks(_) => {}
             Output::Observe(source, request) => self.ask_to_look(at, source, request),
             Output::Members(members) => {
                 self.set_members(at, members.into_iter().map(|m| (m.name, m.public_key)).collect());

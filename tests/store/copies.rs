@@ -128,7 +128,7 @@ impl Cluster3 {
             | Output::Stopped
             | Output::Run(_)
             | Output::Recount(_)
-            | Output::CloseEpoch(_)
+            | Output::CheckLinks(_)
             | Output::Observe(..)
             | Output::Members(_)
             | Output::JoinSecrets(_) => {}

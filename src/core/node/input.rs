@@ -214,8 +214,9 @@ pub enum Output {
     /// DRBD 9: have the peers of this resource that have no disk count their quorum anew. It changes no data and no
     /// link, so it waits for no job.
     Recount(String),
-    /// DRBD 9: a peer in this resource has lost its disk. Disconnect it if DRBD keeps waiting for it, whatever job runs.
-    CloseEpoch(String),
+    /// DRBD 9: a peer in this resource has lost its disk, or its resync was paused for another. Disconnect it if its
+    /// requests remain, whatever job runs.
+    CheckLinks(String),
     /// Look at this again. The number is larger than in any request before.
     Observe(Source, u64),
     /// The members, whole.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource},
+    drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, versions::HELD_DISCARDS},
     intent::Round,
     report::{Report, Vg},
     step::{Job, SnapRef, SnapStep, Step},
@@ -35,22 +35,37 @@ pub fn takes_part(resource: &Resource) -> bool {
     is_held(resource) || peer_devices(resource).any(is_large)
 }
 
+/// A paused resync keeps the discards that it has collected. Writes to those blocks wait for them, unless they come from
+/// that resync's source (`drbd_should_defer_to_resync` in drbd_int.h, 9.2.21).
+fn pause_could_block_writes(resource: &Resource) -> bool {
+    let sources =
+        [ReplicationState::SyncTarget, ReplicationState::PausedSyncT].map(|it| resource.peers_in(it));
+    let is_writer = |id| resource.peers.get(&id).is_some_and(|peer| peer.role == Role::Primary);
+    resource.has_primary() && !sources.into_iter().flatten().all(is_writer)
+}
+
 /// What a box does about the resyncs of its copies, which DRBD begins by itself: the resources of which they
 /// are to wait (true) or to go on. Of many large ones a few go on; then those of which there are the fewest
-/// good copies. That needs no leader. `names`: those that take part.
+/// good copies. One whose pause could block writes always goes on. That needs no leader. `names`: those that take part.
 pub fn of_resyncs<'a>(
     report: &'a Report,
     names: &'a BTreeSet<String>,
 ) -> impl Iterator<Item = (&'a String, bool)> {
-    let mut all: Vec<_> = names.iter().filter_map(|name| Some((name, report.resource(name)?))).collect();
+    let holds_discards = report.drbd_version.is_some_and(|it| it.has(&HELD_DISCARDS));
+    let all = names.iter().filter_map(|name| Some((name, report.resource(name)?)));
+    let (urgent, mut all): (Vec<_>, Vec<_>) =
+        all.partition(|(_, found)| holds_discards && pause_could_block_writes(found));
+
     let good = |found: &Resource| peer_devices(found).filter(|d| d.disk == DiskState::UpToDate).count();
     all.sort_by_key(|(name, found)| (good(found), *name));
     let (held, running): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, found)| is_held(found));
     let waits =
         |found: &Resource| peer_devices(found).any(|d| d.replication == ReplicationState::PausedSyncT);
     let (waiting, idle): (Vec<_>, Vec<_>) = held.into_iter().partition(|(_, found)| waits(found));
+
     let free = AT_ONCE.saturating_sub(running.len());
-    let go_on = idle.into_iter().chain(waiting.into_iter().take(free)).map(|(name, _)| (name, false));
+    let urgent = urgent.into_iter().filter(|(_, found)| is_held(found));
+    let go_on = urgent.chain(idle).chain(waiting.into_iter().take(free)).map(|(name, _)| (name, false));
     running.into_iter().skip(AT_ONCE).map(|(name, _)| (name, true)).chain(go_on)
 }
 
@@ -100,4 +115,50 @@ fn is_spare(here: &Here<'_>, vg: &Vg, round: &Round) -> bool {
         found.disk() == Some(DiskState::UpToDate)
             || !fallback::has_room(vg, 0) && found.peers.values().any(Peer::has_good_copy)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_model::{drbd::DrbdVersion, report::Known};
+
+    use super::*;
+
+    /// What a box is told about the third of three large resyncs, whose Primary has this node id. The source has 1, a client 2.
+    fn third(version: &str, is_paused: bool, primary: Option<u8>) -> Option<bool> {
+        let target = |name: &str| {
+            let is_third = name == "c";
+            let role = |id| if is_third && primary == Some(id) { Role::Primary } else { Role::Secondary };
+            let (replication, held_by) = match is_third && is_paused {
+                true => (ReplicationState::PausedSyncT, "user"),
+                false => (ReplicationState::SyncTarget, "no"),
+            };
+            let (disk, resync_suspended) = (DiskState::UpToDate, held_by.to_owned());
+            let source = PeerDevice { replication, disk, resync_suspended, ..PeerDevice::default() };
+            let source = Peer { role: role(1), devices: [(0, source)].into(), ..Peer::default() };
+            let peers = [(1, source), (2, Peer { role: role(2), ..Peer::default() })].into();
+            (name.to_owned(), Resource { role: role(0), peers, ..Resource::default() })
+        };
+        let report = Report {
+            drbd_version: DrbdVersion::parse_proc_drbd(&format!("version: {version}")),
+            drbd: Known::Known(["a", "b", "c"].map(target).into_iter().collect()),
+            ..Report::default()
+        };
+        let names = ["a", "b", "c"].map(str::to_owned).into();
+        of_resyncs(&report, &names).find(|(name, _)| *name == "c").map(|(_, waits)| waits)
+    }
+
+    #[test]
+    fn a_resync_does_not_wait_if_writes_could_wait_for_it() {
+        for (version, primary, may_wait) in [
+            ("9.2.21", None, true),
+            ("9.2.21", Some(1), true),
+            ("9.2.21", Some(0), false),
+            ("9.2.21", Some(2), false),
+            ("9.2.22", Some(2), true),
+            ("8.4.11", Some(0), true),
+        ] {
+            assert_eq!(third(version, false, primary), may_wait.then_some(true), "{version} {primary:?}");
+            assert_eq!(third(version, true, primary), (!may_wait).then_some(false), "{version} {primary:?}");
+        }
+    }
 }

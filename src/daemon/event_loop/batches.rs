@@ -27,13 +27,13 @@ pub fn recounts(host: Arc<dyn Host>) -> io::Result<Sender<String>> {
     })
 }
 
-/// The same for [`Output::CloseEpoch`](holdfast_core::node::Output::CloseEpoch).
+/// The same for [`Output::CheckLinks`](holdfast_core::node::Output::CheckLinks).
 ///
 /// # Errors
 /// The system has no thread left.
-pub fn epochs(host: Arc<dyn Host>) -> io::Result<Sender<String>> {
-    start("epochs", "writes may stall until a failed disk's box reconnects", move |batch| {
-        host.close_epochs(batch)
+pub fn link_checks(host: Arc<dyn Host>) -> io::Result<Sender<String>> {
+    start("link-checks", "writes or a resync may stall until a peer reconnects", move |batch| {
+        host.drop_stuck_links(batch)
     })
 }
 

@@ -109,6 +109,8 @@ pub struct PeerDeviceSays {
     pub resync_suspended: Option<String>,
     pub out_of_sync_kib: Option<u64>,
     pub done_hundredths: Option<u16>,
+    /// The peer's requests and resync replies that this box has not acknowledged yet.
+    pub unacked: Option<u64>,
 }
 
 /// Reads one line of `events2`, with or without a timestamp. The error is a sentence that quotes the line.
@@ -195,6 +197,7 @@ fn peer_device(says: &Says<'_>) -> Result<PeerDeviceSays, String> {
         resync_suspended: says.text("resync-suspended"),
         out_of_sync_kib: says.number_if_there("out-of-sync")?,
         done_hundredths: says.get("done").and_then(percent),
+        unacked: says.get("unacked").and_then(|count| count.parse().ok()),
     })
 }
 

@@ -164,6 +164,14 @@ pub const CLEARED_MARKS: Entry = entry(
     "restarts it with a new generation",
 );
 
+/// Commit a19a3b38a.
+pub const HELD_DISCARDS: Entry = entry(
+    Class::Defect,
+    Versions::UpTo(NEWEST),
+    "stall writes and a resync when that is paused, or changes to another source",
+    "avoids such a pause, and reconnects the former source",
+);
+
 /// All entries. The worst data fault comes first. docs/internals/drbd.md explains the defects.
 pub const TABLE: &[Entry] = &[
     STALE_PAGES,
@@ -213,6 +221,7 @@ pub const TABLE: &[Entry] = &[
         "reports them as differences; [repair](volumes.md#verify-and-repair) them",
     ),
     CLEARED_MARKS,
+    HELD_DISCARDS,
     // Commit 4327057e6.
     entry(Class::Defect, Versions::UpTo(NEWEST), "wait for a resync that only its target began", "begins it"),
     // Commit 273aaf7ab extended this to copies that ran beside diskless nodes.

@@ -197,7 +197,7 @@ fn start_edges(
     let fence = nice::run(Cluster, || listen_to_kernel(events))?;
     let edges = Edges {
         recounts: batches::recounts(Arc::clone(&host))?,
-        epochs: batches::epochs(Arc::clone(&host))?,
+        link_checks: batches::link_checks(Arc::clone(&host))?,
         host,
         observers,
         vouches: nice::run(Cluster, || vouches::start(vouches::path()))?,

@@ -1,6 +1,6 @@
 //! Changes after which DRBD 9 needs a prompt, outside any job.
 
-use holdfast_model::drbd::{DiskState, Peer, Resource};
+use holdfast_model::drbd::{DiskState, Peer, ReplicationState, Resource, versions::HELD_DISCARDS};
 
 use crate::node::{Node, Output};
 
@@ -9,12 +9,16 @@ impl Node {
     pub(in crate::node) fn prompt_kernel(&mut self, old: Option<&Resource>, new: &Resource) {
         let is_ours =
             || self.intent.assignment_of(&new.name).is_some_and(|a| new.device_of(a.minor).is_some());
+        let may_stick = self.mine().drbd_version.is_some_and(|it| {
+            it.is_9() && may_leave_epoch_open(old, new)
+                || it.has(&HELD_DISCARDS) && has_changed_source(old, new)
+        });
+
         if may_be_stale(old, new) && is_ours() {
             self.out.push(Output::Recount(new.name.clone()));
         }
-        if may_leave_epoch_open(old, new) && self.mine().drbd_version.is_some_and(|it| it.is_9()) && is_ours()
-        {
-            self.out.push(Output::CloseEpoch(new.name.clone()));
+        if may_stick && is_ours() {
+            self.out.push(Output::CheckLinks(new.name.clone()));
         }
     }
 }
@@ -26,6 +30,14 @@ fn may_leave_epoch_open(old: Option<&Resource>, new: &Resource) -> bool {
     };
     let had_disk = |id| old.is_none_or(|old| old.peers.get(id).is_some_and(has_disk));
     new.diskless_peers().any(|(id, _)| had_disk(id))
+}
+
+/// A resync has begun beside a paused one, which may have run before. A paused one that only joins is no change, so
+/// its reconnect prompts no other.
+fn has_changed_source(old: Option<&Resource>, new: &Resource) -> bool {
+    let source = |it: &Resource| it.peers_in(ReplicationState::SyncTarget).next();
+    source(new).is_some_and(|id| old.and_then(source) != Some(id))
+        && new.peers_in(ReplicationState::PausedSyncT).next().is_some()
 }
 
 /// The copy has gained or lost its quorum beside a peer without a disk. That peer's kernel is told, but recounts only when
@@ -62,6 +74,26 @@ mod tests {
         assert!(!may_be_stale(None, &of_84));
         assert!(!may_be_stale(Some(&with), &copy(Some(false), Connecting, DiskState::Diskless)));
         assert!(!may_be_stale(Some(&with), &copy(Some(false), Connected, DiskState::Inconsistent)));
+    }
+
+    #[test]
+    fn links_are_checked_once_when_a_resync_changes_its_source() {
+        use ReplicationState::{Off, PausedSyncT, SyncTarget};
+        let target = |states: [ReplicationState; 2]| {
+            let link = |replication| Peer {
+                devices: [(0, PeerDevice { replication, ..PeerDevice::default() })].into(),
+                ..Peer::default()
+            };
+            Resource { peers: (1..).zip(states.map(link)).collect(), ..Resource::default() }
+        };
+        let changed = target([PausedSyncT, SyncTarget]);
+        for before in [[SyncTarget, Off], [PausedSyncT, PausedSyncT]] {
+            assert!(has_changed_source(Some(&target(before)), &changed));
+        }
+        assert!(has_changed_source(None, &changed), "it may have changed while no daemon ran");
+        assert!(!has_changed_source(Some(&changed), &changed));
+        assert!(!has_changed_source(Some(&target([Off, SyncTarget])), &changed), "the reconnect");
+        assert!(!has_changed_source(None, &target([Off, SyncTarget])));
     }
 
     #[test]
