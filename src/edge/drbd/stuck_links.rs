@@ -63,26 +63,33 @@ fn stuck_links(dump: &str) -> Result<Vec<(String, u8, &'static str)>, String> {
         {
             stuck.push((name.clone(), *id, OPEN_EPOCH));
         }
-        if let Event::PeerDevice(_, name, id, _, says) = event
+        if let Event::PeerDevice(_, name, id, device, says) = event
+            // A Primary's writes cannot be told from held discards, so it may be reconnected without need.
             && says.unacked > Some(0)
-            && model.resources().get(&name).is_some_and(|it| is_paused_for_another(it, id))
+            && says.replication == Some(ReplicationState::PausedSyncT)
+            && model.resources().get(&name).is_some_and(|it| is_sync_target(it, device))
         {
             stuck.push((name, id, HELD_DISCARDS));
         }
     }
+
+    // Several devices can have one link.
+    stuck.sort();
+    stuck.dedup();
     Ok(stuck)
 }
 
 /// A diskless Primary is left out, since it reads through that link.
 fn has_lost_disk(resource: &Resource, node_id: u8) -> bool {
     let peer = resource.peers.get(&node_id);
-    peer.is_some_and(|it| it.role == Role::Secondary && it.disk() == Some(DiskState::Diskless))
+    peer.is_some_and(|it| {
+        it.role == Role::Secondary && it.devices.values().any(|device| device.disk == DiskState::Diskless)
+    })
 }
 
-/// A Primary's writes cannot be told from held discards, so it may be reconnected without need.
-fn is_paused_for_another(resource: &Resource, node_id: u8) -> bool {
-    resource.peers_in(ReplicationState::PausedSyncT).any(|id| id == node_id)
-        && resource.peers_in(ReplicationState::SyncTarget).next().is_some()
+fn is_sync_target(resource: &Resource, device: u16) -> bool {
+    let mut sources = resource.peers.values().filter_map(|peer| peer.devices.get(&device));
+    sources.any(|it| it.replication == ReplicationState::SyncTarget)
 }
 
 #[cfg(test)]
@@ -100,6 +107,23 @@ mod tests {
         ] {
             assert_eq!(stuck_links(&dump.replace(from, to)), Ok(Vec::new()), "{to}");
         }
+    }
+
+    #[test]
+    fn a_second_device_counts_too() {
+        let device = |id, replication, disk| {
+            format!(
+                "exists peer-device name:db peer-node-id:{id} volume:1 replication:{replication} peer-disk:{disk} unacked:1\n"
+            )
+        };
+        let sound = include_str!("../../../tests/fixtures/requests/open-epoch.9.3.txt")
+            .replace("Diskless", "UpToDate")
+            .replace("exists -\n", "");
+
+        let lost = sound.clone() + &device(2, "Established", "Diskless");
+        assert_eq!(stuck_links(&lost), Ok(vec![("db".to_owned(), 2, OPEN_EPOCH)]));
+        let paused = sound + &device(1, "PausedSyncT", "UpToDate") + &device(2, "SyncTarget", "UpToDate");
+        assert_eq!(stuck_links(&paused), Ok(vec![("db".to_owned(), 1, HELD_DISCARDS)]));
     }
 
     #[test]
