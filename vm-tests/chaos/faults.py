@@ -123,7 +123,8 @@ class DeadBox(Fault):
         # Last copies would block its removal.
         for it in keepsakes.destroy(self.box, list(hardware.DISK_SIZES)):
             keepsakes.remove(it, self.peer)
-        until(self.peer, f"for it in volumes/*/snapshots/s; do [ \"$(cat $it/on)\" != {self.box} ] || rmdir $it || exit 1; done")
+        snapshots = "volumes/*/snapshots/s volumes/*/snapshots/overwritten-*"
+        until(self.peer, f'for it in {snapshots}; do [ "$(cat $it/on)" != {self.box} ] || rmdir $it || exit 1; done')
         hardware.replace_box(self.box)
 
 
