@@ -139,12 +139,12 @@ kill_qemu() {
 
 # libvirt
 
-# domain NAME DEVICE: the XML of the guest. libvirt rounds memory to MiB, so QEMU's own options override it.
+# domain NAME DEVICE [XML OF MORE DEVICES]: the XML of the guest. libvirt rounds memory to MiB, so QEMU's own options override it.
 domain() {
     echo "<domain type='qemu' xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'>
         <name>$1</name><uuid>$(md5sum <<<"$1" | cut -c 1-32)</uuid><memory unit='MiB'>16</memory>
         <os><type machine='pc'>hvm</type></os><features><acpi/><smm state='off'/><tcg><tb-cache unit='MiB'>8</tb-cache></tcg></features>
-        <devices><controller type='usb' model='none'/><memballoon model='none'/>
+        <devices><controller type='usb' model='none'/><memballoon model='none'/>${3:-}
         <disk type='block'><driver name='qemu' type='raw' cache='none'/><source dev='$2'/><target dev='vda' bus='virtio'/></disk>
         <serial type='udp'><source mode='connect' host='10.77.0.1' service='4000'/></serial></devices>
         <qemu:commandline>$(printf "<qemu:arg value='%s'/>" -m size=$GUEST_MEMORY -machine memory-backend=unaligned \
@@ -169,9 +169,9 @@ power_on_libvirt() {
     must box "$1" "systemctl restart libvirtd"
 }
 
-# define_domain N NAME DEVICE
+# define_domain N NAME DEVICE [XML OF MORE DEVICES]
 define_domain() {
-    domain "$2" "$3" | must box "$1" "cat >/run/domain.xml && virsh -q define /run/domain.xml && sync"
+    domain "${@:2}" | must box "$1" "cat >/run/domain.xml && virsh -q define /run/domain.xml && sync"
 }
 
 # serve_guest: it runs as a service, and has written.

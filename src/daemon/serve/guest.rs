@@ -102,7 +102,9 @@ impl Guest {
         self.domain().start()
     }
 
-    /// Waits for the source's migration. Until the source has given up its role, libvirt is busy and seldom asked.
+    /// Waits until the source has resumed the guest here. Until that has given up its role, libvirt is busy and seldom asked.
+    ///
+    /// A guest that stays paused is never resumed from here, since it may have continued on the source.
     fn receive(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), String> {
         *self.sizes_bytes.lock() = self.volume.sizes_bytes();
         let (mut shared_until, mut asked) = (Instant::now(), Instant::now());
@@ -197,7 +199,7 @@ impl Guest {
 
         while self.lives() && !self.is_stopping() {
             match self.settled_state(&[DomainState::InTransit]) {
-                Ok(DomainState::Present) => {
+                Ok(DomainState::Present | DomainState::Paused) => {
                     return self.files.update(|state| state.guest.stayed = Some((order.run, why))).map(drop);
                 }
                 // Its memory here may be older than its disks, so it must never resume.
@@ -211,7 +213,7 @@ impl Guest {
         self.end(false, "the guest may run on the target")
     }
 
-    /// Another box is Primary too, and may run the same guest after a migration that libvirt could not confirm.
+    /// Another box is Primary too, and a box of 0.4.0 may have left the same guest running there.
     fn may_have_twin(&self) -> bool {
         let has_migrated = self.files.state().is_ok_and(|state| state.incoming || state.migration.is_some());
         has_migrated && !self.is_alone.load(SeqCst)

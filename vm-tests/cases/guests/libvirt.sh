@@ -1,10 +1,10 @@
 #!/bin/bash
-# A libvirt guest as a service, which checks its writes. It survives ten migrations, a growth, a failed migration, a drain, a shutdown and a
+# A libvirt guest as a service, which checks its writes. It survives ten migrations, a growth, failed migrations, a drain, a shutdown and a
 # network outage without a restart. It restarts after a partition, a power cut and SIGTERM, and stays off when it powers off.
 # deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/guests.sh"
-PARTS=${PARTS:-migrations growth refusal maintenance outage partition power signal off}
+PARTS=${PARTS:-migrations growth refusal reply maintenance outage partition power signal off}
 guest_cluster
 make_guest_volume
 
@@ -14,6 +14,10 @@ must box 1 "echo vm=web >$V/web/serve"
 until_box 1 120 "grep 'box3, which lacks the domain web' /cluster/health && grep 'cannot migrate from box2 to box3' /cluster/health"
 must box 1 "echo none >$V/web/serve && holdfast wait web --timeout 300"
 connect_libvirts
+define_domain 3 web /dev/holdfast/web "<interface type='bridge'><source bridge='br9'/></interface>"
+must box 1 "echo vm=web >$V/web/serve"
+until_box 1 120 "grep 'box3, which lacks the network interface \"br9\"' /cluster/health"
+must box 1 "echo none >$V/web/serve && holdfast wait web --timeout 300"
 define_domain 3 web /dev/holdfast/web
 serve_guest
 healthy 120
@@ -43,6 +47,23 @@ if wants refusal; then
     must box 1 "grep -x 'running on box$source' $V/web/serving && grep 'migration to box$target failed.*refused' $V/web/serving"
     guest_writes "$source"
     drop_nothing $target
+    until_box 1 60 "echo box$target >$V/web/serve-on"
+    move_guest $target
+fi
+
+if wants reply; then
+    say "if the target's last reply is lost, the guest continues only on the source"
+    source=$(guest_box) target=$((5 - source))
+    helper=/usr/local/bin/virt-ssh-helper
+    must box $target "cat >$helper && chmod +x $helper" <"$LIB/lose_reply.py"
+    written=$(box 1 "grep -c ' box$target ' $GUEST_LOG; true")
+    must_fail box 1 "echo box$target >$V/web/serve-on && holdfast wait web --timeout 300"
+    must box 1 "grep -x 'running on box$source' $V/web/serving && grep 'migration to box$target failed' $V/web/serving"
+    guest_writes "$source"
+    until_box $target 60 "! pgrep qemu-system"
+    expect_eq "the guest's writes on the target" "$(box 1 "grep -c ' box$target ' $GUEST_LOG; true")" "$written"
+
+    must box $target "rm $helper"
     until_box 1 60 "echo box$target >$V/web/serve-on"
     move_guest $target
 fi

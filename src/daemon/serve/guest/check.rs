@@ -24,11 +24,17 @@ pub fn run(config: &Config) -> Checked {
     });
 
     let domain = Domain(name.as_str());
-    let needs = domain.needs().unwrap_or_default();
+    let name = name.as_str();
+    let needs = domain.needs();
+    let first_unmet = || match &needs {
+        Ok(needs) => needs.all.iter().find_map(|need| unmet(name, need)),
+        Err(why) => Some(format!("cannot read the domain {name} ({why}): check virsh dumpxml {name} there")),
+    };
+    let local_state = needs.as_ref().map(|needs| needs.local_state.join(" and "));
     Checked {
         crc: config.crc(),
-        lacks: lacks(config, domain).or_else(|| needs.all.iter().find_map(|need| unmet(name.as_str(), need))),
-        local_state: Some(needs.local_state.join(" and ")).filter(|state| !state.is_empty()),
+        lacks: lacks(config, domain).or_else(first_unmet),
+        local_state: local_state.ok().filter(|state| !state.is_empty()),
         unreachable,
     }
 }

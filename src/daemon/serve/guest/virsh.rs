@@ -1,11 +1,19 @@
 //! One libvirt domain, through `virsh`. Formats: virsh(1) of libvirt 9.0 and 11.3, in the C locale. Errors are sentences.
 
-use std::{fs, net::IpAddr, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    io::{self, Write},
+    net::IpAddr,
+    path::PathBuf,
+    process::{Child, ChildStdin, ChildStdout},
+    thread::sleep,
+    time::{Duration, Instant},
+};
 
 use holdfast_edge::run::{self, NO_DEADLINE, RunError};
 use nix::unistd::Pid;
 
-use super::{needs::Needs, shutdown::Listener};
+use super::{POLL, needs::Needs, shutdown::Listener};
 use crate::serve::system::program;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -16,8 +24,10 @@ const PIDS: &str = "/run/libvirt/qemu";
 /// What libvirt says of a domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DomainState {
-    /// It runs here, or was paused here.
+    /// It runs here, or was paused by an error.
     Present,
+    /// It was paused on request, or has arrived and was not resumed yet.
+    Paused,
     /// It is paused at one end of a migration.
     InTransit,
     /// The guest has powered itself off, or QEMU has ended on a signal.
@@ -31,6 +41,7 @@ impl DomainState {
     fn parse(text: &str) -> Self {
         match text.trim() {
             "shut off (shutdown)" => Self::PoweredOff,
+            "paused (user)" => Self::Paused,
             "paused (migrating)" | "paused (starting up)" => Self::InTransit,
             state if state.starts_with("shut off") || state.starts_with("crashed") => Self::Absent,
             _ => Self::Present,
@@ -91,6 +102,43 @@ pub fn has_network(name: &str) -> Result<bool, String> {
     virsh(LOCAL, &["net-list", "--name"], DEADLINE).map(|text| text.lines().any(|line| line.trim() == name))
 }
 
+/// A virsh that has connected to another box and waits for a command, so that no guest is paused during an ssh login.
+struct Standby {
+    child: Child,
+    pipes: Option<(ChildStdin, ChildStdout)>,
+}
+
+impl Standby {
+    fn connect(ip: IpAddr) -> Result<Self, String> {
+        let cmd = program("virsh", NO_DEADLINE)?.args(["--quiet", "--connect", &remote(ip)]);
+        let (child, input, output) =
+            cmd.start().map_err(|error| format!("virsh cannot be started: {error}"))?;
+        Ok(Self { child, pipes: Some((input, output)) })
+    }
+
+    /// Waits until it has ended. virsh logs a failed command, and leaves it out of its exit code.
+    fn run(mut self, command: &str) -> io::Result<()> {
+        let (mut input, _output) = self.pipes.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        writeln!(input, "{command}")?;
+        drop(input);
+
+        let since = Instant::now();
+        while self.child.try_wait()?.is_none() {
+            if since.elapsed() >= DEADLINE {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            sleep(POLL);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Standby {
+    fn drop(&mut self) {
+        drop(self.child.kill().and_then(|()| self.child.wait()));
+    }
+}
+
 /// A domain of this box's libvirt, by name.
 #[derive(Clone, Copy)]
 pub struct Domain<'a>(pub &'a str);
@@ -147,10 +195,20 @@ impl Domain<'_> {
     }
 
     /// Returns when the live migration has ended. A guest that dirties memory faster than it is sent is slowed down.
+    ///
+    /// If libvirt misses the target's last reply, it resumes the guest here (`virDomainMigrateVersion3Full`). So the guest arrives
+    /// paused, and is resumed there only after a success.
     pub fn migrate(self, to: IpAddr) -> Result<(), String> {
+        let target = Standby::connect(to)?;
         let (libvirt, memory) = (remote(to), format!("tcp://{}", host(to)));
-        let options = ["--live", "--auto-converge", "--desturi", &libvirt, "--migrateuri", &memory];
-        self.call("migrate", &options, NO_DEADLINE).map(drop)
+        let options =
+            ["--live", "--suspend", "--auto-converge", "--desturi", &libvirt, "--migrateuri", &memory];
+        self.call("migrate", &options, NO_DEADLINE)?;
+
+        if let Err(error) = target.run(&format!("resume --domain {}", self.0)) {
+            log::warn!("the guest cannot be resumed on {to}, and will restart: {error}");
+        }
+        Ok(())
     }
 
     /// Cancels its migration.
@@ -182,7 +240,7 @@ mod tests {
             ("shut off (destroyed)\n", DomainState::Absent),
             ("shut off (unknown)\n", DomainState::Absent),
             ("paused (migrating)\n", DomainState::InTransit),
-            ("paused (user)\n", DomainState::Present),
+            ("paused (user)\n", DomainState::Paused),
             ("running (migrated)\n", DomainState::Present),
         ] {
             assert_eq!(DomainState::parse(text), state, "{text}");
