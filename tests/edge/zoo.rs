@@ -127,3 +127,29 @@ fn why_a_disk_without_a_signature_is_left_alone_says_what_to_do() {
         assert!(matches!(blkid::blank(&programs, device), Opinion::Unsure(_)));
     }
 }
+
+#[test]
+fn an_empty_disk_is_not_blank_while_another_program_has_it_open() {
+    let programs = match Programs::resolve() {
+        Ok(programs) => programs.with_own(env!("CARGO_BIN_EXE_holdfast")),
+        Err(missing) => return holdfast_testkit::skip::skip(&missing.to_string()),
+    };
+    let scratch = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+    unpack("size 314572800", &scratch);
+    let losetup = || std::process::Command::new("losetup");
+    let attached = losetup().args(["--find", "--show"]).arg(&scratch).output();
+    let Some(attached) = attached.ok().filter(|output| output.status.success()) else {
+        return holdfast_testkit::skip::skip("it needs a loop device");
+    };
+    let device = String::from_utf8(attached.stdout).unwrap().trim().to_owned();
+
+    let seen = || standing(&seen_by_the_probe_alone(300 << 20, blkid::blank(&programs, &device)));
+    let guest = File::open(&device).unwrap();
+    let while_open = seen();
+    drop(guest);
+    let afterwards = seen();
+
+    assert!(losetup().args(["--detach", &device]).status().unwrap().success());
+    assert_eq!(while_open.to_string(), "in use: another program has it open");
+    assert_eq!(afterwards, Standing::Blank);
+}

@@ -8,11 +8,12 @@
 //! makes udev look again, and whoever answers that by probing again never ends. What must not go in: what
 //! follows from the answer (model/storage/disk.rs).
 
+pub mod openers;
 pub mod zeroes;
 
 use std::{fs::OpenOptions, os::unix::fs::OpenOptionsExt, path::Path, time::Duration};
 
-use holdfast_model::storage::disk::{Opinion, is_lvm_label};
+use holdfast_model::storage::disk::{HELD_OPEN, Opinion, is_lvm_label};
 use nix::fcntl::OFlag;
 
 use crate::run::{Output, Programs, RunError, Tool, run};
@@ -49,6 +50,7 @@ pub fn data(programs: &Programs, device: &str) -> Opinion {
     match run(&programs.own(DEADLINE).args(["probe", device])) {
         Ok(Output { stdout, .. }) => match stdout.trim_end() {
             zeroes::NOTHING => Opinion::Clean,
+            HELD_OPEN => Opinion::Unsure(HELD_OPEN.to_owned()),
             what if what.starts_with(zeroes::DATA) && !what.contains('\n') => Opinion::Found(what.to_owned()),
             _ => Opinion::Unsure("holdfast probe returned unexpected output".to_owned()),
         },

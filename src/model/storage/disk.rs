@@ -205,6 +205,9 @@ pub struct Evidence {
     pub pv_of: Option<PvOf>,
 }
 
+/// Why the probe is unsure of an empty disk: its opener may write to it at any time.
+pub const HELD_OPEN: &str = "another program has it open";
+
 /// What a disk is, from everything known of it. It is blank only if all evidence says so.
 pub fn standing(e: &Evidence) -> Standing {
     if is_blank(e) {
@@ -284,6 +287,7 @@ fn taken(e: &Evidence) -> Option<Standing> {
         (Opinion::Unsure(why), Opinion::Clean | Opinion::Unsure(_)) => {
             unsure(format!("udev cannot identify its contents: {why}"))
         }
+        (Opinion::Clean, Opinion::Unsure(why)) if why == HELD_OPEN => Some(Standing::InUse(why.clone())),
         (Opinion::Clean, Opinion::Unsure(why)) => unsure(format!("the probe cannot identify it: {why}")),
         (Opinion::Clean, Opinion::Clean) => {
             let part = e.partitions.first().map(|part| format!("partition {part}"));

@@ -305,7 +305,8 @@ pub(super) enum Command {
     },
     /// Tell whether a disk has any data
     ///
-    /// It prints `nothing`, or where the first data is, even without a known signature. It reads both ends and samples between them, 64 MiB at most.
+    /// It prints `nothing`, where the first data is, even without a known signature, or that another program has the empty disk open. It reads both
+    /// ends and samples between them, 64 MiB at most.
     #[command(after_help = examples!("holdfast probe /dev/sdb"))]
     Probe {
         /// The disk; it is only read

@@ -73,6 +73,17 @@ expect_eq "its state" "$(box 1 cat "$mine/state")" blank
 must box 2 "echo main >$mine/pool"
 claimed $((before + 12))
 
+say "one that a program has open is claimed only when that has closed it"
+must box 1 "echo none >/cluster/pools/main/claim"
+must "$LAB" add-disk box1 512M --serial guest
+guest=$(disk_at 1 guest)
+until_box 1 60 "grep -x blank $guest/state"
+must box 1 "systemd-run -q --unit guest -p Type=exec -p StandardInput=file:/dev/disk/by-id/virtio-guest sleep infinity"
+must box 1 "echo blank >/cluster/pools/main/claim"
+until_box 1 60 "grep -x in-use $guest/state && grep 'another program has it open' $guest/reason"
+must box 1 "systemctl stop guest"
+claimed $((before + 13))
+
 say "one that LVM does not take stays blank, says why, and is taken as soon as LVM does"
 must box 3 "vgchange -p \$(vgs --noheadings -o pv_count holdfast-main) holdfast-main"
 must "$LAB" add-disk box3 512M --serial late
@@ -80,7 +91,7 @@ late=$(disk_at 3 late)
 until_box 1 90 "grep 'holds max' $late/reason"
 until_box 1 60 "grep -x blank $late/state"
 must box 3 "vgchange -p 0 holdfast-main"
-claimed $((before + 13))
+claimed $((before + 14))
 
 say "a rule of the admin's own keeps one out"
 must box 3 "echo 'ENV{ID_SERIAL}==\"apart\", ENV{HOLDFAST_IGNORE}=\"1\"' >/etc/udev/rules.d/80-apart.rules && udevadm control --reload"
