@@ -144,6 +144,26 @@ fn scrape_delay(tree: &Path) -> f64 {
     f64::from(writes[0]) / f64::from(writes[1])
 }
 
+/// How much longer `echo` into `size` takes than `printf` without a newline, which needs no staging.
+fn echo_delay(tree: &Path) -> f64 {
+    let volume = tree.join("volumes/echo");
+    fs::create_dir(&volume).expect("mkdir");
+    fs::write(volume.join("deployed"), "0").expect("granted");
+
+    let mut times = [Vec::new(), Vec::new()];
+    for (nr, end) in ["", "\n"].repeat(TRIES).into_iter().enumerate() {
+        let began = Instant::now();
+        fs::write(volume.join("size"), format!("{}K{end}", 4096 + 4 * nr)).expect("a size");
+        times[end.len()].push(began.elapsed());
+    }
+    let [plain, echo] = times.map(median_us);
+    echo / plain
+}
+
+fn median_us(mut times: Vec<Duration>) -> f64 {
+    times.select_nth_unstable(TRIES / 2).1.as_secs_f64() * 1e6
+}
+
 fn main() {
     let holdfast = std::env::args().nth(1).expect("the path of holdfast as the first word");
     let folder = std::env::temp_dir().join(format!("holdfast-bench-{}", std::process::id()));
@@ -178,13 +198,13 @@ fn main() {
                 times.push(began.elapsed());
             }
         }
-        let [ours, theirs] =
-            times.map(|mut times| times.select_nth_unstable(TRIES / 2).1.as_secs_f64() * 1e6);
+        let [ours, theirs] = times.map(median_us);
         println!("| {name} | {ours:.0} | {theirs:.0} | {:.2} |", theirs / ours);
     }
     println!("\nThe sandbox has {} MiB with these {VOLUMES} volumes.", sandbox.resident_mib());
     println!("CPU for one more volume: {many:.0} ms, and {few:.0} ms among {FEW_VOLUMES}: {:.2}", many / few);
     println!("A write with a scrape every second / without: {:.2}", scrape_delay(&tree));
+    println!("`echo` into `size` / the same without a newline: {:.2}", echo_delay(&tree));
     drop((sandbox, hello));
     fs::remove_dir_all(folder).expect("nothing is mounted there any more");
 }
