@@ -73,6 +73,7 @@ impl Backing<'_> {
     /// An I/O error, or that a range to be zeroed is in use.
     pub fn apply(&self, step: TailStep) -> Result<Tail, StepError> {
         let result = match step {
+            TailStep::Clear { .. } => self.clear().map(|zeroed| Tail { zeroed, ..self.tail }),
             TailStep::Mark { device } => Ok(Tail { old_lv: self.size, old_device: device, ..self.tail }),
             TailStep::MoveMetadata => self.move_metadata().map(|()| self.tail),
             TailStep::Zero { minor, from, to, unwritten_from } => {
@@ -82,6 +83,23 @@ impl Backing<'_> {
             }
         };
         result.map_err(|error| system_error(self.path, &error))
+    }
+
+    /// Zeroes more of an LV that nothing uses, and returns how far it got.
+    fn clear(&self) -> io::Result<Size> {
+        let (file, is_attached) = open(self.path)?;
+        if is_attached {
+            return Err(ErrorKind::ResourceBusy.into());
+        }
+
+        let until = Instant::now() + Duration::from_millis(TailStep::ZERO_FOR_MS);
+        let mut reached = self.tail.zeroed;
+        while reached < self.size && Instant::now() < until {
+            let end = self.size.min(reached.plus(Size(CHUNK_BYTES)));
+            zero(&file, reached.0..end.0)?;
+            reached = end;
+        }
+        file.sync_all().map(|()| reached)
     }
 
     fn move_metadata(&self) -> io::Result<()> {

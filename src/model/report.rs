@@ -163,7 +163,7 @@ impl Lv {
     }
 }
 
-/// What a tag says of an LV's [tail](super::storage::tail). All is 0 until the volume first grows.
+/// What a tag says of an LV's [tail](super::storage::tail). All is 0 until the volume first grows, except while a fresh LV is zeroed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tail {
     /// The LV reads as zeroes from the end of the device to this offset.

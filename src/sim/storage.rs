@@ -722,7 +722,8 @@ impl Storage {
         let found = self.find(lv)?;
         found.active = true;
         kernels.create_md(found.backing, peers)?;
-        (found.fresh, found.zeroed) = (false, zeroes || found.zeroed);
+        let is_cleared = std::mem::take(&mut found.tail).zeroed >= found.size;
+        (found.fresh, found.zeroed) = (false, zeroes || is_cleared || found.zeroed);
         if !found.zeroed {
             kernels.soil(found.backing, Size(0)..found.size);
         }

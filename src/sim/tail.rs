@@ -14,10 +14,14 @@ pub(super) const BYTES_PER_MS: u64 = 148 << 10;
 impl World {
     /// How long the disk is busy with this step.
     pub(super) fn zeroing_ms(&mut self, at: BoxId, lv: &LvRef, step: TailStep) -> u64 {
-        let TailStep::Zero { from, to, .. } = step else { return 0 };
+        let bytes = match step {
+            TailStep::Clear { left } => left.bytes(),
+            TailStep::Zero { from, to, .. } => to.minus(from).bytes(),
+            TailStep::Mark { .. } | TailStep::MoveMetadata => return 0,
+        };
         let machine = &mut self.boxes[at];
         let is_slow = !machine.zeroes && machine.storage.find(lv).is_ok_and(|found| !found.is_thin());
-        if is_slow { (to.minus(from).bytes() / BYTES_PER_MS).min(TailStep::ZERO_FOR_MS) } else { 0 }
+        if is_slow { (bytes / BYTES_PER_MS).min(TailStep::ZERO_FOR_MS) } else { 0 }
     }
 
     pub(super) fn tail_step(&mut self, at: BoxId, lv: &LvRef, step: TailStep) -> Result<(), StepError> {
@@ -28,6 +32,13 @@ impl World {
         }
         let found = storage.find(lv)?;
         match step {
+            TailStep::Clear { .. } if !found.fresh => {
+                self.check.fail(1, format!("{}: a copy with metadata is zeroed", lv.name));
+            }
+            TailStep::Clear { .. } => {
+                let most = if is_cut_short { Size(BYTES_PER_MS * TailStep::ZERO_FOR_MS) } else { found.size };
+                found.tail.zeroed = found.size.min(found.tail.zeroed.plus(most));
+            }
             TailStep::Mark { device } => {
                 found.tail =
                     Tail { old_lv: found.size.plus(found.headroom), old_device: device, ..found.tail }

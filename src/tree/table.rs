@@ -510,7 +510,8 @@ pub static TABLE: &[Row] = &[
     wish(
         "pools/POOL/wipe",
         "which space a thick pool zeroes before reuse. freed (default): space left by removed copies and \
-         snapshots; all: the same, plus one pass over the current free space; none: no zeroing",
+         snapshots, and in a shared or adopted group what a volume gets; all: the current free space once, and then only \
+         what is freed; none: no zeroing",
         read::pool_wipe,
         write::pool_wipe,
     ),

@@ -116,6 +116,16 @@ fn neither_metadata_nor_a_copy_that_was_used_is_zeroed() {
 }
 
 #[test]
+fn clearing_continues_where_the_tag_says() {
+    let Some(image) = Image::new("clear", 9, 4 * MIB) else { return };
+    image.file.write_all_at(&vec![1; 4 * MIB as usize], 0).unwrap();
+
+    let backing = Backing { tail: Tail { zeroed: Size(MIB), ..Tail::default() }, ..image.backing() };
+    assert_eq!(backing.apply(TailStep::Clear { left: Size(3 * MIB) }).unwrap().zeroed, Size(4 * MIB));
+    assert!(fs::read(&image.path).unwrap() == [vec![1; MIB as usize], vec![0; 3 * MIB as usize]].concat());
+}
+
+#[test]
 fn the_bitmap_is_zeroed_for_the_new_range_only() {
     let Some(image) = Image::new("bitmap", 8, 512 * MIB) else { return };
     // One page for each 128 MiB.

@@ -66,8 +66,7 @@ fn next_pin(world: &World<'_>, a: &Assignment, nr: u16, wanted: Size) -> Option<
         return (device > pin).then_some(device);
     }
     let limit = least(&|copy| copy.limit(wanted))?;
-    // A single copy has nothing to differ from.
-    if copies.len() == 1 || mutant::is("grow without zeroing") {
+    if !world.zeroes_growth(a) || mutant::is("grow without zeroing") {
         return (limit > pin).then_some(limit);
     }
     let zeroed = least(&|copy| Some(if copy.lacks_spare_page() { limit } else { copy.lv.tail.zeroed }))?;

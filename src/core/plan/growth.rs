@@ -34,7 +34,7 @@ pub(super) fn grow_to_meet(own: &Own<'_>) -> Option<Next> {
 /// Zeroes more of a tail.
 pub(super) fn zero(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let pool = leg.pool.as_ref().filter(|_| a.born && a.is_growing() && a.replicas().count() > 1)?;
+    let pool = leg.pool.as_ref().filter(|_| a.born && a.is_growing() && here.world.zeroes_growth(a))?;
     if let Some(why) = out_of_step(here, a) {
         return Some(Next::Wait(why));
     }
@@ -45,7 +45,9 @@ pub(super) fn zero(own: &Own<'_>) -> Option<Next> {
         let (from, to) = (copy.device.max(copy.lv.tail.zeroed), copy.limit(size.in_pages())?);
         let act =
             TailStep::Zero { minor: minor_of(a.minor, nr), from, to, unwritten_from: copy.unwritten_from() };
-        let is_due = from < to && !copy.lacks_spare_page() && this_copy(own).is_up_to_date();
+        let is_good =
+            this_copy(own).is_up_to_date() || a.replicas().count() == 1 && this_copy(own).has_data();
+        let is_due = from < to && !copy.lacks_spare_page() && is_good;
         is_due.then(|| Next::Do(vec![Step::Tail { lv: LvRef::of(pool, copy.lv), act }]))
     })
 }

@@ -339,11 +339,12 @@ pub(super) fn build_lvs(
     let mut room = if here.world.intent.is_thin(pool) { vg.pvs.clone() } else { vg.unwiped.ready(&vg.pvs) };
     // All on one disk, if they fit.
     let together = one_disk(&room, &avoided, total(&lacking));
+    let clear = here.world.clears_first(a, pool, vg).then(|| next_to_clear(here, a, leg, drbd)).flatten();
+    let format = |lv| format(here, a, lv).filter(|_| clear.is_none());
     for (nr, wanted) in lvs_wanted(a, drbd) {
         let headroom = here.world.headroom(a, nr, pool, vg, wanted);
         let Some((_, lv)) = lv_of(here, a, leg, nr) else {
-            let name = lv::lv_name_in(pool, &a.id, &a.resource, nr);
-            let lv = LvRef { pool: pool.clone(), name, id: a.id.clone(), device_nr: nr, life: leg.life };
+            let lv = new_lv(a, leg, pool, nr);
             let pv = together.clone().or_else(|| one_disk(&room, &avoided, wanted));
             let taken = pv.as_ref().and_then(|pv| room.get_mut(pv));
             taken.into_iter().for_each(|free| *free = Size(free.bytes().saturating_sub(wanted.bytes())));
@@ -355,7 +356,7 @@ pub(super) fn build_lvs(
                 None => LvFrom::Disks(pv),
             };
             steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
-            steps.make.extend(format(here, a, lv));
+            steps.make.extend(format(lv));
             continue;
         };
         let this = LvRef::of(pool, lv);
@@ -374,7 +375,7 @@ pub(super) fn build_lvs(
                 awaited_wipe().map_or(Ok(()), Err)?;
                 steps.make.push(extend);
             }
-            steps.make.extend(format(here, a, this));
+            steps.make.extend(format(this));
         } else if is_small(lv, wanted) {
             let tail = |act| Step::Tail { lv: this.clone(), act };
             let is_outgrown = pin > Some(lv::data_in(lv.size, drbd, a.peers));
@@ -400,7 +401,32 @@ pub(super) fn build_lvs(
             }
         }
     }
+    steps.make.extend(clear);
     Ok(steps)
+}
+
+fn new_lv(a: &Assignment, leg: &Leg, pool: &PoolName, device_nr: u16) -> LvRef {
+    let name = lv::lv_name_in(pool, &a.id, &a.resource, device_nr);
+    LvRef { pool: pool.clone(), name, id: a.id.clone(), device_nr, life: leg.life }
+}
+
+/// The step that zeroes more of a new copy. None: all its LVs are zero, or have their metadata.
+fn next_to_clear(here: &Here<'_>, a: &Assignment, leg: &Leg, drbd: DrbdVersion) -> Option<Step> {
+    let pool = leg.pool.as_ref()?;
+    lvs_wanted(a, drbd).into_iter().find_map(|(nr, wanted)| {
+        let (lv, left) = match lv_of(here, a, leg, nr) {
+            None => (new_lv(a, leg, pool, nr), wanted),
+            Some((_, lv)) if lv.fresh => (LvRef::of(pool, lv), wanted.max(lv.size).minus(lv.tail.zeroed)),
+            Some(_) => return None,
+        };
+        (left > Size(0)).then_some(Step::Tail { lv, act: TailStep::Clear { left } })
+    })
+}
+
+/// Zeroing takes many jobs, and nothing else is done for the copy before it has ended.
+pub(super) fn clear(own: &Own<'_>) -> Option<Next> {
+    let steps = &own.lvs.as_ref().ok()?.make;
+    matches!(steps.last()?, Step::Tail { act: TailStep::Clear { .. }, .. }).then(|| Next::Do(steps.clone()))
 }
 
 /// Gives a fresh LV its metadata. If a resize is overdue, the other copies have zeroed its range, and this one has

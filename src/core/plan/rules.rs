@@ -95,6 +95,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Voters,     leaving::keep_links,              "links and quorum stay until a removed leg is down"),
     (Voters,     leaving::drop_evicted_copy,      "a tie-breaker detaches its evicted copy"),
     (TieBreaker, tie_breaker::regain,              "a copy that is proven current regains its quorum"),
+    (Routine,    lvs::clear,                       "a new copy is zeroed where deleted data may lie"),
     (Routine,    bring_up::bring_up,               "LVs, .res file and kernel are brought to the wanted state"),
 ];
 

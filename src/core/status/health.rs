@@ -23,7 +23,7 @@ use super::{
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::trouble_line,
-    store, survival, wipe,
+    store, survival,
 };
 use crate::{
     leader::voting::voted_for_away,
@@ -101,7 +101,6 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
         .chain(survival::advice(view))
         .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
-        .chain(wipe::advice(view))
         .chain(unverified(view))
         .chain(snapshots::advice(view))
         .chain(backups::advice(view))

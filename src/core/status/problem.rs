@@ -214,8 +214,6 @@ codes! {
         "Check a box's kernel, clock, address, fstab or lvm.conf.";
     CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
         "A pool is filling up.";
-    WipeAdvice = "wipe-advice", Advice, "echo all > {path}/wipe",
-        "The free space of a thick pool may hold deleted data.";
     ServiceAdvice = "service-advice", Advice, "cat health",
         "A service has no automatic failover, would leave state behind in one, or has failed to start on a box or to migrate there.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",

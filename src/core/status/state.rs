@@ -15,6 +15,7 @@ use super::{
     cause::Stop,
     leg::{LegState, leg_state},
     placing::no_place,
+    wipe::clearing,
     words::VolumeState,
 };
 use crate::{
@@ -179,7 +180,8 @@ pub fn line_of(view: &View, volume: &Volume, state: &State) -> String {
     let assignment = view.intent.assignments.get(&volume.id);
     let stuck = assignment.filter(|_| *state == State::Waiting).and_then(|a| no_place(view, volume, a));
     let text = state.to_string();
-    match (stuck.or_else(|| waits(view, &assignment?.resource)), text.strip_suffix(')')) {
+    let why = stuck.or_else(|| clearing(view, assignment?)).or_else(|| waits(view, &assignment?.resource));
+    match (why, text.strip_suffix(')')) {
         (None, _) => text,
         (Some(why), Some(open)) => format!("{open}; {why})"),
         (Some(why), None) => format!("{text} ({why})"),

@@ -1,14 +1,13 @@
-//! What `status` and `health` say about free space that may hold old data.
+//! What `status` and `state` say about space that may hold old data.
 
 use holdfast_model::{
-    intent::Pool,
+    intent::{Assignment, Pool},
     report::{Report, Vg},
     storage::wipe::Wipe,
     values::{names::BoxName, size::Size},
 };
 
-use super::problem::{Code, Problem};
-use crate::world::view::View;
+use crate::world::{replica::Replica, view::View};
 
 /// A pool's volume group on each reachable box, if it is wiped at all.
 fn groups<'v>(view: &'v View, pool: &'v Pool) -> impl Iterator<Item = (&'v BoxName, &'v Report, &'v Vg)> {
@@ -32,18 +31,23 @@ pub(super) fn progress(view: &View) -> impl Iterator<Item = String> {
     })
 }
 
-/// One for each pool whose free space has an unknown history.
-pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
-    view.intent.pools.values().filter(|pool| pool.wipe == Wipe::Freed).filter_map(|pool| {
-        let unknown = groups(view, pool).filter(|(_, _, vg)| vg.unwiped.unknown);
-        let boxes = Vec::from_iter(unknown.map(|(on, ..)| on.as_str())).join(" ");
-        let path = format!("pools/{}", pool.name);
-        (!boxes.is_empty()).then(|| {
-            let text = format!(
-                "{path}: new volumes may expose deleted data, because the free space on {boxes} is not known \
-                 to be zeroed; to wipe it in the background: echo all > {path}/wipe"
-            );
-            Code::WipeAdvice.at(&path, text)
-        })
-    })
+/// Why a volume is still being created, if a box is zeroing its copy.
+pub(super) fn clearing(view: &View, a: &Assignment) -> Option<String> {
+    let world = view.world();
+    let left = |copy: Replica<'_>| {
+        let pool = copy
+            .leg
+            .pool
+            .clone()
+            .filter(|pool| copy.vg().is_some_and(|vg| world.clears_first(a, pool, vg)))?;
+        let fresh = copy.lvs().filter(|lv| lv.fresh);
+        let left = fresh.map(|lv| lv.size.minus(lv.tail.zeroed)).fold(Size(0), Size::plus);
+        (left > Size(0)).then(|| (left, copy.on.clone(), pool))
+    };
+
+    let (left, on, pool) = Replica::copies(&world, a).filter_map(left).max()?;
+    Some(format!(
+        "{on} has {} left to zero, since that space may hold deleted data; to skip this: echo none > pools/{pool}/wipe",
+        left.about()
+    ))
 }

@@ -1,22 +1,44 @@
-//! Which requests have to wait until freed space is zeroed.
+//! Which requests have to wait until space is zeroed.
 
 use holdfast_model::{
-    intent::Snapshot,
+    intent::{Assignment, Snapshot},
+    level,
     report::{Report, Vg},
-    storage::lv::snapshot_room,
+    storage::{lv::snapshot_room, wipe::Wipe},
     values::{
         names::{BoxName, PoolName, VolumeId},
         size::Size,
     },
 };
 
-use super::World;
+use super::{World, replica::Replica};
 
 fn sum_up_to(needs: &[(&VolumeId, u64)], limit: u64) -> Size {
     needs.iter().filter(|(_, bytes)| *bytes <= limit).map(|(_, bytes)| Size(*bytes)).fold(Size(0), Size::plus)
 }
 
 impl<'a> World<'a> {
+    /// Whether extents of this group may hold deleted data, and so are zeroed when a volume gets them.
+    fn zeroes_new_space(&self, pool: &PoolName, vg: &Vg) -> bool {
+        let is_wanted =
+            self.intent.pools.get(pool).is_some_and(|it| it.wipe != Wipe::None && !it.kind.is_thin());
+        is_wanted && !vg.zpool && vg.unwiped.unknown
+    }
+
+    /// Whether a fresh LV of this volume is zeroed first. A snapshot or a resync fills those of a clone or a later copy.
+    pub fn clears_first(&self, a: &Assignment, pool: &PoolName, vg: &Vg) -> bool {
+        !a.born && a.from.is_none() && !a.is_meta() && self.zeroes_new_space(pool, vg)
+    }
+
+    /// Whether the space that a growth adds is zeroed first, so that the copies are equal, or no deleted data shows.
+    pub fn zeroes_growth(&self, a: &Assignment) -> bool {
+        let may_expose = |copy: Replica<'_>| {
+            copy.leg.pool.as_ref().zip(copy.vg()).is_some_and(|(pool, vg)| self.zeroes_new_space(pool, vg))
+        };
+        a.replicas().count() > 1
+            || self.intent.level() >= level::CURRENT && Replica::copies(self, a).any(may_expose)
+    }
+
     /// Whether a wipe keeps the box from allocating `needed` now.
     pub fn lacks_wiped(
         &self,

@@ -10,7 +10,8 @@ use std::{
 };
 
 use holdfast_model::{
-    step::{LvRef, StepClass, StepError},
+    report::Tail,
+    step::{LvRef, StepClass, StepError, errors::refused},
     storage::lv,
     values::{
         names::{PoolName, VolumeId},
@@ -20,7 +21,13 @@ use holdfast_model::{
 use nix::fcntl::OFlag;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use super::{Call, Lvm, activation::NO_AUTOACTIVATION, busy, foreign, full_name, report::Kind, size_arg};
+use super::{
+    Call, Lvm,
+    activation::NO_AUTOACTIVATION,
+    busy, foreign, full_name,
+    report::{self, Kind},
+    size_arg,
+};
 use crate::{
     disks::zero,
     outcome::system_error,
@@ -115,6 +122,28 @@ impl Lvm {
         }
     }
 
+    /// Refuses any LV but a fresh one, and gives it a working device.
+    pub(super) fn prepare_to_clear(&self, lv: &LvRef, found: &report::Lv) -> Result<(), StepError> {
+        if !found.tags.contains(FRESH) {
+            return Err(refused(format!("LV {} may hold data, so it is not zeroed", full_name(lv))));
+        }
+        self.fresh.forget(lv);
+
+        // If its disk has been away, the kernel still has the one that was pulled out.
+        if found.active { self.refresh(lv) } else { self.switch_on(lv, found.kind) }
+    }
+
+    /// Whether all of a fresh LV was zeroed. The tag that says so is removed, since it is wrong once there is metadata.
+    fn end_clearing(&self, lv: &LvRef, found: &report::Lv) -> Result<bool, StepError> {
+        let tail = tags::tail(&found.tags);
+        if tail != Tail::default() {
+            let lock = self.lock(&lv::vg_name(&lv.pool));
+            let _turn = lock.lock();
+            self.lvm("lvchange").args(["--deltag", &tags::of_tail(tail)]).copy(lv).run()?;
+        }
+        Ok(tail.zeroed >= Size(found.size_bytes))
+    }
+
     /// Refuses any LV but a fresh one; then zeroes it if that is cheap, lets `make` write metadata, and takes
     /// the fresh mark off. If anything of this is cut short it is still fresh, and all of it is done again.
     pub fn make_md(
@@ -139,7 +168,7 @@ impl Lvm {
             if !found.active {
                 self.switch_on(lv, found.kind)?;
             }
-            (found.kind, self.fill(lv, &found)?)
+            (found.kind, self.end_clearing(lv, &found)? || self.fill(lv, &found)?)
         };
         // Its disk may have been away: then the kernel still has the one that was pulled out.
         let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));

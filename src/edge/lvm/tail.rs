@@ -24,6 +24,10 @@ impl Lvm {
     /// That the LV is not this one, or what LVM or the disk says.
     pub fn on_tail(&self, lv: &LvRef, step: TailStep) -> Result<(), StepError> {
         let found = self.find(lv)?;
+        if matches!(step, TailStep::Clear { .. }) {
+            self.prepare_to_clear(lv, &found)?;
+        }
+
         let (path, old) = (&lv::lv_path(&lv.pool, &lv.name), tags::tail(&found.tags));
         let backing =
             Backing { path, size: Size(found.size_bytes), tail: old, is_sparse: found.kind == Kind::Thin };

@@ -1,4 +1,4 @@
-//! The steps of a growth.
+//! The steps of a growth, and the zeroing of a new LV.
 
 use std::fmt;
 
@@ -7,6 +7,11 @@ use crate::values::size::Size;
 /// An act on the [tail](crate::storage::tail) of an LV. Offsets count from the start of the LV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TailStep {
+    /// Zero a fresh LV, all of which is tail, for [`ZERO_FOR_MS`](Self::ZERO_FOR_MS), and tag it with how far that got.
+    Clear {
+        /// What is not zeroed yet. It tells progress from a retry, which would be delayed.
+        left: Size,
+    },
     /// Tag the LV with its present size, right before it is extended: DRBD's metadata ends there.
     Mark {
         /// The size of the device now; 0 if the copy is not attached.
@@ -36,6 +41,7 @@ impl TailStep {
 impl fmt::Display for TailStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Clear { left } => write!(f, "zero the remaining {} of", left.about()),
             Self::Mark { .. } => f.write_str("mark the end of"),
             Self::MoveMetadata => f.write_str("move the metadata to the end of"),
             Self::Zero { from, to, .. } => write!(f, "zero {} of new space in", to.minus(*from).about()),

@@ -34,14 +34,29 @@ new_pool hdd lvm
 must box 1 "echo 60s >/cluster/snapshot-pause"
 plug_into hdd 3 "${HDD[@]}"
 
-say "health advises to wipe an adopted group, which keeps its own LVs"
+say "in an adopted group, a volume is zeroed when it is created or grown, also through a power cut"
 must "$LAB" add-disk box2 "${HDD[@]}" --serial hdd2
 until_box 2 30 "vgcreate -q vg0 ${DISK}2"
 mark 2 ${DISK}2 20 250 FORMER
 must box 2 "lvcreate -q -L 8M -n mine vg0"
 mark 2 /dev/vg0/mine 0 7 FOREIGN
 until_box 2 60 "echo hdd adopt=vg0 >/cluster/nodes/box2/disks/\$(basename \$(readlink ${DISK}2))/pool"
-until_box 2 60 "grep 'advice: pools/hdd: .* on box2 is .*echo all > pools/hdd/wipe' /cluster/health"
+until_box 2 60 "[ -d /cluster/nodes/box2/pools/hdd ]"
+must "$LAB" throttle box2 hdd2 8M
+must box 2 "mkdir $V/first && echo size=160M replicas=1 pool=hdd place=box2 >$V/first/spec"
+until_box 2 90 "grep -E 'box2 has (100|36)M left to zero' $V/first/state"
+must "$LAB" power-off box2
+must "$LAB" power-on box2
+must "$LAB" throttle box2 hdd2 off
+until_state 2 first ready 180
+must box 2 "echo 200M >$V/first/size && holdfast wait first --synced --timeout 300"
+promote 2 first
+lacks 2 $V/first/device FORMER
+demote 2 first
+remove_volume 2 first
+until_wiped 2
+
+say "all its free space is wiped on request, and it keeps its own LVs"
 must box 2 "echo all >/cluster/pools/hdd/wipe"
 until_box 2 60 "vgs -o vg_tags holdfast-hdd | grep holdfast.clean"
 until_wiped 2
