@@ -99,12 +99,13 @@ impl Vm {
                     "cache": { "no-flush": true } } }),
         )?;
         let sector_bytes = if lacks.small_sectors { 4096 } else { 512 };
+        // As for the network card, the event index would let one lost notification stop the queue for good.
         let plugged = self.qmp.execute(
             "device_add",
             json!({ "driver": "virtio-blk-pci", "id": device_name(slot), "drive": node_name(slot),
                 "bus": slot_name(slot), "serial": serial, "werror": "report", "rerror": "report",
                 "logical_block_size": sector_bytes, "physical_block_size": sector_bytes,
-                "discard": !lacks.discard, "write-zeroes": !lacks.write_zeroes }),
+                "discard": !lacks.discard, "write-zeroes": !lacks.write_zeroes, "event_idx": false }),
         );
         if plugged.is_err() {
             self.qmp.execute("blockdev-del", json!({ "node-name": node_name(slot) }))?;
