@@ -88,18 +88,22 @@ fn growth_and_a_thick_snapshot_wait() {
 }
 
 #[test]
-fn wiping_can_be_turned_off_and_health_then_advises_to_catch_up() {
+fn after_wiping_was_off_a_new_volume_is_zeroed_until_all_is_wiped() {
     let mut site = Site::new("12G", "10G");
     site.create("new", "8G");
     site.tell("run 5s; write pools/main/wipe OFF; run 15s");
     site.shows("volumes/new/state", "ready");
-    assert!(!site.is_wiping() && !site.ask("cat health").contains("/wipe"));
+    assert!(!site.is_wiping());
+
     site.tell("write pools/main/wipe freed; quiet");
-    site.shows("health", "echo all > pools/main/wipe");
-    site.tell("write pools/main/wipe all; run 5s");
+    site.create("later", "2G");
+    site.tell("run 8s");
+    site.shows("volumes/later/state", "left to zero");
+
+    site.tell("run 20s; write pools/main/wipe all; run 5s");
     assert!(site.is_wiping());
     site.tell("run 200s; write pools/main/wipe freed; quiet");
-    assert!(!site.is_wiping() && !site.ask("cat health").contains("/wipe"));
+    assert!(!site.is_wiping());
 }
 
 #[test]
