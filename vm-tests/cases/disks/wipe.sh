@@ -26,7 +26,7 @@ lacks() {
 
 # until_wiped N
 until_wiped() {
-    until_box "$1" 120 "! grep -E '^wiping:|dying' /cluster/status && ! lvs -o lv_tags,vg_tags | grep -E 'holdfast.(wipe|dirty)'"
+    until_box "$1" 120 "! grep -E '^wiping:|dying' /cluster/status && ! { vgs -o vg_tags; lvs -o lv_tags; } | grep -E 'holdfast.(wipe|dirty)'"
 }
 
 DISK=/dev/disk/by-id/virtio-hdd
