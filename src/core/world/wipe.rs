@@ -18,11 +18,12 @@ fn sum_up_to(needs: &[(&VolumeId, u64)], limit: u64) -> Size {
 }
 
 impl<'a> World<'a> {
-    /// Whether extents of this group may hold deleted data, and so are zeroed when a volume gets them.
+    /// Whether extents of this group may hold deleted data, and so are zeroed when a volume gets them. The owner of a shared
+    /// group can free some at any time.
     fn zeroes_new_space(&self, pool: &PoolName, vg: &Vg) -> bool {
         let is_wanted =
             self.intent.pools.get(pool).is_some_and(|it| it.wipe != Wipe::None && !it.kind.is_thin());
-        is_wanted && !vg.zpool && vg.unwiped.unknown
+        is_wanted && !vg.zpool && (vg.unwiped.unknown || vg.shared.is_some())
     }
 
     /// Whether a fresh LV of this volume is zeroed first. A snapshot or a resync fills those of a clone or a later copy.
