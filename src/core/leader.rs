@@ -8,6 +8,7 @@ pub mod dropped;
 pub mod dual_primary;
 mod exact_names;
 mod growth;
+mod guard;
 pub mod guests;
 pub mod last_copy;
 mod live_clones;

@@ -406,7 +406,7 @@ impl Node {
             linking: self.recent.linking.clone(),
             stale_backups: self.looks.missed.backups.clone(),
             missed: self.looks.missed.volumes.clone(),
-            promoting: self.work.temporary.asked.clone(),
+            promoting: self.work.temporary.promoting(),
             demoting: self.work.temporary.demoting.clone(),
             notes,
             activity: Arc::default(),

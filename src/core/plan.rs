@@ -36,7 +36,7 @@ use holdfast_model::{
     values::{names::PoolName, size::Size},
 };
 
-use super::world::blocks::other_blocks;
+use super::world::{blocks::other_blocks, replica::Replica};
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, is_spare, lacking, lv_of, pool_with_missing, total};
 use removal::{
@@ -136,6 +136,8 @@ pub fn plan(
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
             || here.report.missed_writes.contains_key(&a.id)
             || pool_with_missing(here, a, leg).is_some()
+            || here.stale.unrivalled.contains(resource)
+            || Replica::new(&here.world, a, here.me, leg).is_in_full_pool()
             || facts.is_some_and(|r| r.lacks_quorum() && r.peers.values().any(Peer::has_lost_disk))
             || facts.is_some_and(Resource::is_stranded)
             || facts.is_some_and(|r| r.is_used() && r.peers.values().any(|peer| peer.role == Role::Primary))

@@ -17,7 +17,7 @@ use holdfast_model::{
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
         res_file::{self, Content, ResFile},
     },
-    intent::{Assignment, DiskWish, Fencing, Group, Leg, Member, Pool, PoolKind, Record, Volume},
+    intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
     report::Vg,
     storage::{
         backing::Backing,
@@ -230,7 +230,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         // Whether or not it ever had data: no copy is declared the first any more.
         born: true,
         // What was voted is lost, too: boxes vote again once both copies are UpToDate.
-        fencing: if file.asks { Fencing::Requested } else { Fencing::Off },
+        fencing: file.fencing,
         seed: legs.iter().find(|(_, leg)| leg.pool.is_some()).map(|(name, _)| name.clone()),
         legs,
         forced_blocks: file.forced_blocks,

@@ -19,6 +19,7 @@
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
 //! | [`Evidence::unmet`] | a copy knows the others only from its metadata | memory | it meets a peer, or goes down |
+//! | [`Evidence::unrivalled`] | the only other copy cannot be written: its box has left, or is off | memory | the two connect, the other is outdated, or this one goes down |
 //! | [`vouching`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
 //! | [`dual_primary`] | which of two Primaries writes, and whether the other has stopped | memory, report | this box is the only Primary and not frozen, or is Secondary |
 //!
@@ -34,7 +35,7 @@ pub mod vouching;
 
 use std::collections::BTreeSet;
 
-use holdfast_model::drbd::{Peer, Resource};
+use holdfast_model::drbd::{Peer, Resource, guard};
 
 use dual_primary::DualPrimaries;
 use lost_copies::LostCopies;
@@ -57,12 +58,15 @@ pub struct Evidence {
     pub dual: DualPrimaries,
     /// The resources that have come up here, and have met no peer since.
     pub unmet: BTreeSet<String>,
+    /// The resources that may be opened here although the [guard] has closed them.
+    pub unrivalled: BTreeSet<String>,
 }
 
 impl Evidence {
     /// The kernel has this resource, and its history is unknown. `unaccounted`: if its copy is lost, no record says
     /// which other copy has the data.
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
+        self.unrivalled.remove(&found.name);
         self.dual.resource_changes(&found.name, None, Some(found));
         self.votes.resource_found(found);
         self.lost.resource_found(found, unaccounted);
@@ -80,6 +84,11 @@ impl Evidence {
             self.unmet.remove(name);
         } else if old.is_none() {
             self.unmet.insert(name.to_owned());
+        }
+        if !new.is_some_and(guard::is_closed) {
+            self.unrivalled.remove(name);
+        } else if old.zip(new).is_some_and(|(old, new)| guard::has_peer_left(old, new)) {
+            self.unrivalled.insert(name.to_owned());
         }
         self.vouching.due.insert(name.to_owned());
         self.dual.resource_changes(name, old, new);

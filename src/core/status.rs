@@ -42,7 +42,9 @@ pub mod words;
 pub use disks::waits_for;
 pub use grouping::grouped;
 pub use health::{advice, health, problems, problems_with, volume_health};
-pub use here::{awaited_here, checking_here, down_here, is_checked_here, is_open_here, open_here};
+pub use here::{
+    awaited_here, checking_here, closed_here, down_here, is_checked_here, is_open_here, open_here,
+};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};
 pub use pending::pending;
 pub use stop::{copied_from_here, stopping_costs};

@@ -27,6 +27,7 @@ use holdfast_model::{
         backing::Form,
         disk::{Disk, PvOf},
         fallback,
+        thin::LAST_RANK,
     },
     values::{
         names::{DiskIdent, DiskName, PoolName, VolumeId},
@@ -137,7 +138,7 @@ impl RealHost {
                 .and(Err(error));
         }
         let pool = takes.first().map(|take| &take.lv.pool).filter(|pool| !self.zfs.has(pool));
-        pool.map_or(Ok(()), |pool| self.lvm.fit_thin(pool))
+        pool.map_or(Ok(()), |pool| self.lvm.fit_thin(pool, LAST_RANK))
     }
 
     fn take(&self, take: &Take) -> Result<(), StepError> {
@@ -146,7 +147,7 @@ impl RealHost {
 
     fn snap(&self, step: &SnapStep) -> Result<(), StepError> {
         match step {
-            SnapStep::FitThin(pool) => self.lvm.fit_thin(pool),
+            SnapStep::FitThin(pool, rank) => self.lvm.fit_thin(pool, *rank),
             SnapStep::RemoveThin(pool) => self.lvm.remove_thin(pool),
             SnapStep::Prepare { held, takes, .. } => {
                 let (zvols, lvs): (Vec<_>, Vec<_>) =

@@ -16,6 +16,7 @@ pub mod files;
 mod folder;
 mod format;
 pub mod generation;
+mod guard;
 mod hold;
 mod hung;
 pub mod meta;
@@ -394,6 +395,9 @@ impl Drbd {
     pub fn seed(&self, resource: &str, how: SeedHow) -> Result<(), StepError> {
         let each = self.needed_each(resource)?;
         let found = each.clone().as_one();
+        if how == SeedHow::Survivor {
+            return self.outlive_peer(&found);
+        }
         let mine = found.devices.get(&0).map(|device| device.disk).unwrap_or_default();
         if mine == DiskState::UpToDate {
             return Ok(());
@@ -430,7 +434,9 @@ impl Drbd {
                     cleared
                 }
             }
-            SeedHow::Force | SeedHow::Only | SeedHow::Outdated => self.force_up_to_date(resource),
+            SeedHow::Force | SeedHow::Only | SeedHow::Outdated | SeedHow::Survivor => {
+                self.force_up_to_date(resource)
+            }
         }
     }
 

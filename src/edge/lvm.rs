@@ -462,6 +462,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         unwiped,
         shared: None,
         unmapped: BTreeSet::new(),
+        rank: 0,
         is_for_store: pool_of(vg).is_some_and(|pool| pool.as_str() == STORE_POOL),
     }
     .within(vg.shared.clone())

@@ -12,6 +12,7 @@ pub mod covered;
 pub mod dual_primary;
 pub mod fence;
 pub mod foreign;
+pub mod guard;
 pub mod numbers;
 pub mod options;
 pub mod res_file;

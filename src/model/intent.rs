@@ -10,6 +10,7 @@ mod fencing;
 mod group;
 pub mod growth_history;
 mod guest;
+mod rank;
 pub mod set;
 mod snapshot;
 mod staged;
@@ -46,7 +47,7 @@ use super::{
 pub use cluster::{
     Cluster, DiskWish, Duty, Member, PAUSE_MAX_S, PAUSE_S, Pool, PoolKind, is_majority_of_use, moved,
 };
-pub use fencing::Fencing;
+pub use fencing::{FencedBy, Fencing};
 pub use group::{Group, GroupChange};
 pub use snapshot::{Copies, LiveClone, Rollback, Round, Snapshot, SnapshotState, Taken};
 pub use staged::Staged;

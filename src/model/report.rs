@@ -33,7 +33,7 @@ use super::{
         disk::Disk,
         lv,
         lvs::Lvs,
-        thin::Thin,
+        thin::{Thin, rank_bytes},
         wipe::Unwiped,
     },
     util::shared::Shared,
@@ -250,6 +250,9 @@ pub struct Vg {
     /// Its thin pool leaves space for a copy of the cluster store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_for_store: bool,
+    /// The [rank](crate::intent::Intent::rank) of its box, if it has a thin pool.
+    #[serde(default, skip_serializing_if = "crate::drbd::numbers::is_zero")]
+    pub rank: u8,
 }
 
 impl Vg {
@@ -266,6 +269,11 @@ impl Vg {
     pub fn unused(&self) -> Size {
         let unwritten = self.thin.map_or(0, |thin| thin.data.bytes().saturating_sub(thin.used.bytes()));
         Size(self.free.bytes().saturating_add(unwritten))
+    }
+
+    /// The same without the reserve of its rank.
+    pub fn available(&self) -> Size {
+        self.unused().minus(Size(rank_bytes(self.size_for_thin()) * u64::from(self.rank)).min(self.free))
     }
 
     /// Sets [`Vg::shared`].
@@ -336,7 +344,7 @@ impl Vg {
 
     /// How much data its thin pool can come to hold.
     pub fn thin_room(&self) -> Size {
-        self.thin.unwrap_or_default().room(self.size_for_thin(), self.free_for_thin())
+        self.thin.unwrap_or_default().room(self.size_for_thin(), self.free_for_thin(), self.rank)
     }
 
     /// How much can still be written into its thin pool.
@@ -352,6 +360,7 @@ impl Vg {
         self.thin.unwrap_or_default().fitted(
             self.size_for_thin(),
             self.free_for_thin(),
+            self.rank,
             self.extent,
             promised,
         )

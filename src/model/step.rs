@@ -63,6 +63,9 @@ pub enum SeedHow {
     /// DRBD 9: all copies are Outdated and of one generation. The others are resynced from this one in full
     /// (`invalidate-remote`), and it becomes UpToDate as with `Force`.
     Outdated,
+    /// The peer of a [closed](crate::drbd::guard::is_closed) copy is recorded as outdated, by a brief promotion. It gets only
+    /// the changed blocks when it returns.
+    Survivor,
 }
 
 /// One act. Doing it again when it was done does nothing.
@@ -610,6 +613,9 @@ impl fmt::Display for Step {
             Step::Seed { resource, how: SeedHow::ClearBitmap } => {
                 write!(f, "declare {resource}'s zeroed replicas in sync")
             }
+            Step::Seed { resource, how: SeedHow::Survivor } => {
+                write!(f, "continue {resource} without its other copy")
+            }
             Step::Seed { resource, how: SeedHow::Only } => {
                 write!(f, "recover {resource} from this copy alone")
             }
@@ -626,7 +632,9 @@ impl fmt::Display for Step {
             Step::Demote { resource } => write!(f, "make {resource} Secondary"),
             Step::Disconnect { resource } => write!(f, "disconnect {resource}"),
             Step::Connect { resource } => write!(f, "connect {resource}"),
-            Step::Detach { resource } => write!(f, "detach the copy of {resource} on a missing disk"),
+            Step::Detach { resource } => {
+                write!(f, "detach the copy of {resource}, whose disk is missing or full")
+            }
             Step::DetachByForce { resource } => write!(f, "detach the frozen copy of {resource} by force"),
             Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} finish or fail"),
             Step::Resize { resource, .. } => write!(f, "resize {resource}"),

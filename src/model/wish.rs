@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     backup::BackupWish,
     drbd::{bitmaps::Peers, options::Options},
-    intent::{Checking, Duty, GroupChange, Member, Place, PoolKind, Record, Round, Volume},
+    intent::{Checking, Duty, FencedBy, GroupChange, Member, Place, PoolKind, Record, Round, Volume},
     level,
     storage::wipe::Wipe,
     values::{
@@ -300,6 +300,10 @@ pub enum Wish {
     SetHealAfter(Option<u64>),
     /// `echo 7d > trash-keep`, in seconds.
     SetTrashKeep(u64),
+    /// `echo external > fencing`
+    SetFencing(FencedBy),
+    /// `echo BOX > continue-without`: that box is off, so the copies on this one open. It needs no leader, and is never sent.
+    ContinueWithout(BoxName),
     /// `echo drain > nodes/BOX/duty`
     SetDuty(BoxName, Duty),
     /// `echo NAME=VALUE ... > nodes/BOX/labels`
@@ -361,7 +365,7 @@ pub const KEY_LOST: &str = "lost";
 impl Wish {
     /// The lowest [level](crate::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        let is_new = matches!(self, Self::LoseDisk(..) | Self::Stage(..));
+        let is_new = matches!(self, Self::LoseDisk(..) | Self::Stage(..) | Self::SetFencing(_));
         if is_new { level::CURRENT } else { level::PREVIOUS }
     }
 

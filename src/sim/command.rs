@@ -93,6 +93,8 @@ pub enum Command {
     Stop(String),
     /// `start BOX`: its daemon starts.
     Start(String),
+    /// `shut-down BOX`: its daemon ends, its unused guarded volumes go down, and it is off.
+    ShutDown(String),
     /// `power-off BOX`
     PowerOff(String),
     /// `power-on BOX`
@@ -268,6 +270,7 @@ impl Command {
             ["crash", at] => Self::Crash(owned(at)),
             ["stop", at] => Self::Stop(owned(at)),
             ["start", at] => Self::Start(owned(at)),
+            ["shut-down", at] => Self::ShutDown(owned(at)),
             ["power-off", at] => Self::PowerOff(owned(at)),
             ["power-on", at, "inactive"] => Self::PowerOnInactive(owned(at)),
             ["power-on", at] => Self::PowerOn(owned(at)),
@@ -366,6 +369,7 @@ impl fmt::Display for Command {
             Self::Crash(at) => write!(f, "crash {at}"),
             Self::Stop(at) => write!(f, "stop {at}"),
             Self::Start(at) => write!(f, "start {at}"),
+            Self::ShutDown(at) => write!(f, "shut-down {at}"),
             Self::PowerOff(at) => write!(f, "power-off {at}"),
             Self::PowerOnInactive(at) => write!(f, "power-on {at} inactive"),
             Self::PowerOn(at) => write!(f, "power-on {at}"),

@@ -42,6 +42,7 @@
 //!   likes, a lone Secondary asks before it is promoted, exit codes do what they were seen to do, a replica
 //!   that comes back alone is Consistent, and a frozen Primary is released or taken apart by commands. All of
 //!   it is in fence.rs.
+//! - **The guard of two boxes**, in guard.rs. Its handler answers at once.
 //! - **Two Primaries.** They connect if both allow it, and each write of one reaches the other. On 9 a link with fencing
 //!   freezes a Primary that loses it, until it is back or I/O is resumed.
 //! - **Sizes.** Metadata takes its room, a device grows when all replicas are there and larger (9 also by
@@ -57,7 +58,7 @@
 //!   then.
 //! - A reconnect that finds equal generations also evens out a write that was on its way (the Primary's copy
 //!   counts). The real one resends only what is still in its transfer log.
-//! - `fencing resource-only`, fencing without a handler, and that `primary --force` asks it before it goes on
+//! - Fencing without a handler, and that `primary --force` asks it before it goes on
 //!   anyway; that a frozen write is answered a moment early where a restarted peer connects; connections that
 //!   collide for 15 s.
 //! - Volumes other than 0, pause-sync, invalidate, discard-my-data, concurrent writes of two Primaries, protocols A and
@@ -80,6 +81,7 @@ mod cluster;
 mod compare;
 mod disk;
 mod fence;
+mod guard;
 mod io;
 mod kernels;
 mod link;

@@ -1,6 +1,6 @@
 //! `holdfast before-resync` on a model box. It takes no time here, and needs no daemon.
 
-use holdfast_model::storage::fallback;
+use holdfast_model::storage::{fallback, thin::LAST_RANK};
 
 use super::world::World;
 
@@ -15,7 +15,9 @@ impl World {
             for (pool, vg) in storage.look_vgs() {
                 // The resync starts whether or not this works.
                 drop(fallback::takes(text, &of, &pool, &vg, kib).iter().try_for_each(|take| {
-                    storage.fit(&pool, take.size, kernels).and_then(|()| storage.take(take, kernels))
+                    storage
+                        .fit(&pool, take.size, LAST_RANK, kernels)
+                        .and_then(|()| storage.take(take, kernels))
                 }));
             }
         }

@@ -367,6 +367,7 @@ impl World {
             Command::Crash(at) => self.crash(self.named(at)?),
             Command::Stop(at) => self.stop(self.named(at)?),
             Command::Start(at) => self.start(self.named(at)?),
+            Command::ShutDown(at) => self.shut_down(self.named(at)?),
             Command::PowerOff(at) => self.power_off(self.named(at)?),
             Command::PowerOn(at) => self.power_on(self.named(at)?),
             Command::PowerOnInactive(at) => self.boot_up(self.named(at)?, false),

@@ -15,7 +15,7 @@ use holdfast_model::{
         backing::STORE_POOL,
         disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing},
         lv,
-        thin::Thin,
+        thin::{LAST_RANK, Thin},
     },
     values::{
         names::{DiskIdent, DiskName, PoolName, VolumeId},
@@ -388,6 +388,7 @@ impl Storage {
                 unwiped,
                 shared: None,
                 unmapped: all().filter(|lv| self.is_unmapped(lv)).map(|lv| lv.name.clone()).collect(),
+                rank: 0,
                 is_for_store: pool.as_str() == STORE_POOL,
             };
             let vg = vg.within(self.pvs(pool).find_map(|(_, drive)| self.candidate(drive.shared.as_ref()?)));
@@ -752,7 +753,7 @@ impl Storage {
         }
         let is_thin = self.find(lv)?.is_thin();
         let on = if is_thin {
-            self.fit(&lv.pool, Size(more), kernels).map(|()| Vec::new())
+            self.fit(&lv.pool, Size(more), LAST_RANK, kernels).map(|()| Vec::new())
         } else {
             self.allocate_clean(&lv.pool, more, None)
         }?;

@@ -4,10 +4,11 @@
 //! `occupy` writes into it. After `overflow` it is full until it grows or loses a snapshot.
 
 use holdfast_model::{
+    report::Vg,
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
     storage::{
         lv::lv_name,
-        thin::{THIN_LV, Thin},
+        thin::{LAST_RANK, THIN_LV, Thin},
     },
     values::{names::PoolName, size::Size},
 };
@@ -61,10 +62,11 @@ impl Storage {
         &mut self,
         pool: &PoolName,
         more: Size,
+        rank: u8,
         kernels: &mut Kernels,
     ) -> Result<(), StepError> {
         self.must_be_whole(pool)?;
-        let Some(vg) = self.look_vgs().remove(pool) else {
+        let Some(vg) = self.look_vgs().remove(pool).map(|vg| Vg { rank, ..vg }) else {
             return refused(format!("pool {pool} is not there"));
         };
         if !vg.manages_thin() {
@@ -102,7 +104,7 @@ impl Storage {
         let source = of.map(|of| self.snapshot(of).cloned()).transpose()?;
         let is_thin = source.as_ref().is_none_or(LogicalVolume::is_thin);
         let on = if is_thin {
-            self.fit(&lv.pool, size, kernels).map(|()| Vec::new())
+            self.fit(&lv.pool, size, LAST_RANK, kernels).map(|()| Vec::new())
         } else {
             self.allocate_clean(&lv.pool, size.bytes(), None)
         }?;
@@ -227,7 +229,7 @@ impl World {
             SnapStep::Prepare { held, .. } => self.check_held(at, held)?,
             SnapStep::Hold { round, held, limit_s } => return self.hold(at, round, held, *limit_s),
             SnapStep::LetGo { round, all_taken } => return self.let_go(at, round, *all_taken),
-            SnapStep::FitThin(_)
+            SnapStep::FitThin(..)
             | SnapStep::RemoveThin(_)
             | SnapStep::Take { .. }
             | SnapStep::Activate(_)
@@ -236,13 +238,13 @@ impl World {
         let (machine, kernels) = (&mut self.boxes[at], &mut self.kernels);
         let storage = &mut machine.storage;
         match step {
-            SnapStep::FitThin(pool) => storage.fit(pool, Size(0), kernels)?,
+            SnapStep::FitThin(pool, rank) => storage.fit(pool, Size(0), *rank, kernels)?,
             SnapStep::RemoveThin(pool) if !storage.lvs(pool).iter().any(LogicalVolume::is_thin) => {
                 storage.abandon(pool, THIN_LV);
             }
             SnapStep::Prepare { takes, .. } => {
                 let mut thin = takes.iter().filter(|take| take.room.is_none());
-                thin.try_for_each(|take| storage.fit(&take.lv.pool, take.size, kernels))?;
+                thin.try_for_each(|take| storage.fit(&take.lv.pool, take.size, LAST_RANK, kernels))?;
             }
             SnapStep::Take { round, takes, .. } => {
                 // LVM goes on with its command when the hold ends under it.

@@ -683,6 +683,18 @@ impl World {
         }
     }
 
+    /// As systemd ends a box.
+    pub fn shut_down(&mut self, at: BoxId) {
+        self.stop(at);
+        self.run(STOP_WITHIN_MS);
+        for (resource, _) in self.boxes[at].conf.clone().iter().filter(|(_, text)| ResFile(text).is_guarded())
+        {
+            drop(self.kernels.leave(at, resource)); // it is in use
+        }
+        self.run(1_000);
+        self.power_off(at);
+    }
+
     /// Something on a weak disk fails, again and again; nothing that only this disk has, or that a leader
     /// needs.
     pub(super) fn give_error(&mut self, at: BoxId, drive: usize) {

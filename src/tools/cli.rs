@@ -8,6 +8,7 @@ mod events;
 mod fence_peer;
 mod generator;
 mod grammar;
+mod guard;
 mod health;
 mod hold;
 mod hooks;
@@ -137,6 +138,8 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Internal(Internal::BeforeResync { id, seconds }) => before_resync::run(id, *seconds),
         Command::Internal(Internal::Generator { early, .. }) => generator::run(early),
         Command::Internal(Internal::FencePeer { socket }) => fence_peer::run(socket),
+        Command::Internal(Internal::Guard { shutdown: false }) => guard::answer(),
+        Command::Internal(Internal::Guard { shutdown: true }) => guard::shut_down(),
         Command::Internal(Internal::Manuals { share }) => manuals::install(share),
     }
     .map(|()| 0)

@@ -132,6 +132,8 @@ impl<'a> Check<'a> {
             | Wish::RenameBox(..)
             | Wish::RemoveBox(_)
             | Wish::TakeOver(_)
+            | Wish::ContinueWithout(_)
+            | Wish::SetFencing(_)
             | Wish::SetClusterName(_)
             | Wish::SetToken(_)
             | Wish::SetAddress(..)

@@ -97,8 +97,8 @@ impl Lines {
 
 /// Whether the request that these written bytes make is staged first, since more may follow.
 pub fn needs_staging(view: &View, path: &str, bytes: &[u8], wish: &Wish) -> bool {
-    let is_for_no_leader =
-        matches!(wish, Wish::TakeOver(_)) || matches!(wish, Wish::SetAddresses(_)) && view.leader.is_none();
+    let is_for_no_leader = matches!(wish, Wish::TakeOver(_) | Wish::ContinueWithout(_))
+        || matches!(wish, Wish::SetAddresses(_)) && view.leader.is_none();
     may_continue(path, bytes) && !is_for_no_leader && view.intent.level() >= level::CURRENT
 }
 

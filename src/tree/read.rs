@@ -60,6 +60,19 @@ pub fn trash_keep(view: &View, _: &Args<'_>) -> Text {
     Some(view.intent.cluster.as_ref().map_or("-".to_owned(), |cluster| span_text(cluster.trash_keep_s)))
 }
 
+pub fn fencing(view: &View, _: &Args<'_>) -> Text {
+    Some(view.intent.cluster.as_ref().map_or("-", |cluster| cluster.fencing.as_str()).to_owned())
+}
+
+pub fn closed(view: &View, _: &Args<'_>) -> Text {
+    Some(or_dash(&status::closed_here(view).join(" ")))
+}
+
+/// Of a file that only takes orders.
+pub fn none(_: &View, _: &Args<'_>) -> Text {
+    Some("none".to_owned())
+}
+
 pub fn leader(view: &View, _: &Args<'_>) -> Text {
     Some(view.leader.as_ref().map_or("-", BoxName::as_str).to_owned())
 }
@@ -239,7 +252,7 @@ pub fn vg_size(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn vg_free(view: &View, args: &Args<'_>) -> Text {
-    Some(args.vg(view)?.unused().to_string())
+    Some(args.vg(view)?.available().to_string())
 }
 
 pub fn vg_room(view: &View, args: &Args<'_>) -> Text {

@@ -35,10 +35,6 @@ pub fn write(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal>
     Ok(Wish::SetProperties(owner, [(SET_PROPERTY.to_owned(), stored)].into_iter().collect()))
 }
 
-pub fn together(_: &View, _: &Args<'_>) -> Text {
-    Some("none".to_owned())
-}
-
 pub fn snapshot_together(_: &View, _: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let is_none = |word: &str| word.eq_ignore_ascii_case("none");
     match Vec::from_iter(words(value))[..] {

@@ -81,7 +81,7 @@ pub static TABLE: &[Row] = &[
     wish(
         "snapshot-together",
         "a write of SNAP VOL VOL... takes a snapshot of that name of these volumes at the same instant; it reads none",
-        sets::together,
+        read::none,
         sets::snapshot_together,
     ),
     wish(
@@ -103,6 +103,20 @@ pub static TABLE: &[Row] = &[
          make it leader; `holdfast takeover` shows the risks first",
         read::takeover,
         write::takeover,
+    ),
+    wish(
+        "fencing",
+        "with two boxes: internal keeps a copy that may be stale closed; external leaves that to software that powers a lost box \
+         off; or none",
+        read::fencing,
+        write::fencing,
+    ),
+    wish(
+        "continue-without",
+        "with two boxes: once the other box is off, write its name to open the copies on this one; it reads none; `holdfast \
+         continue-without` shows the risks first",
+        read::none,
+        write::continue_without,
     ),
     fact(
         "health",
@@ -767,6 +781,11 @@ pub static TABLE: &[Row] = &[
         "debug/copied",
         "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,
+    ),
+    fact(
+        "debug/closed",
+        "with two boxes: the volumes that are closed here, because the other box is unreachable; - if none",
+        read::closed,
     ),
     fact(
         "debug/served",

@@ -101,7 +101,7 @@ pub fn is_blank_rest(bytes: &[u8], offset: u64) -> bool {
 }
 
 /// The words that files know.
-const KEYWORDS: [&str; 14] = [
+const KEYWORDS: [&str; 16] = [
     "active",
     "auto",
     "away",
@@ -110,6 +110,8 @@ const KEYWORDS: [&str; 14] = [
     "client",
     "default",
     "drain",
+    "external",
+    "internal",
     "none",
     "primary",
     "replica",

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{status, world::view::View};
 use holdfast_model::{
     drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-    intent::{Checking, Duty, Place},
+    intent::{Checking, Duty, FencedBy, Place},
     refusal::{Errno, Refusal, quote},
     storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
     util::hex,
@@ -15,6 +15,7 @@ use holdfast_model::{
         filesystem::Filesystem,
         labels::{Labels, Spread, Zones},
         names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
+        properties::{Owner, Properties},
         sector_size::SectorSize,
         size::Size,
         token::Token,
@@ -72,6 +73,20 @@ pub fn trash_keep(_: &View, _: &Args<'_>, value: &str) -> Wished {
 
 pub fn takeover(_: &View, _: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::TakeOver(BoxName::new(value)?))
+}
+
+pub fn continue_without(view: &View, _: &Args<'_>, value: &str) -> Wished {
+    if value == "none" && !view.intent.members.contains_key(value) {
+        return Ok(Wish::SetProperties(Owner::Cluster, Properties::default()));
+    }
+    Ok(Wish::ContinueWithout(BoxName::new(value)?))
+}
+
+pub fn fencing(_: &View, _: &Args<'_>, value: &str) -> Wished {
+    let by = FencedBy::ALL.into_iter().find(|by| by.as_str() == value);
+    let refusal =
+        || invalid(format!("{} is not a kind of fencing: write internal, external or none", quote(value)));
+    by.map(Wish::SetFencing).ok_or_else(refusal)
 }
 
 pub fn token(_: &View, _: &Args<'_>, value: &str) -> Wished {

@@ -155,6 +155,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::TakeOver(name) => intent.cluster.as_mut().unwrap().leader.clone_from(name),
         Wish::SetClusterName(name) => intent.cluster.as_mut().unwrap().name.clone_from(name),
         Wish::SetHealAfter(after_s) => intent.cluster.as_mut().unwrap().heal_after_s = *after_s,
+        Wish::SetFencing(by) => intent.cluster.as_mut().unwrap().fencing = *by,
         Wish::SetTrashKeep(keep_s) => intent.cluster.as_mut().unwrap().trash_keep_s = *keep_s,
         Wish::SetDuty(name, duty) => intent.members.get_mut(name).unwrap().duty = *duty,
         Wish::SetAddresses(all) => intent.members = moved(&intent.members, all).into_owned(),

@@ -234,6 +234,21 @@ scene_lost_boxes() {
     ends_with leader box2
 }
 
+scene_two_boxes() {
+    cluster 2
+    volume db
+    on box2
+    model 'power-off box1' 'run 60s'
+    ends_with volumes/db/state 'stopped*'
+    export -f block fail
+    script -qec 'block recovery#with-two-boxes/1' /dev/null <<<yes | grep '^db: opens on this box'
+    ends_with volumes/db/state 'degraded*'
+    ends_with leader -
+    model 'power-on box1' 'run 60s'
+    block proxmox#set-up/2
+    ends_with fencing external
+}
+
 scene_existing_storage() {
     model 'plug box2 sdc 4G vg=pve/data' quiet
     block storage#add-or-release-storage/1

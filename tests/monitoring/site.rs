@@ -61,7 +61,7 @@ pub const FAULTS: [Fault; 6] = [
     Fault {
         code: "split-brain",
         cluster: "cluster 2 9",
-        script: "cut box1 box2; run 20s; use db box1; put db box1; use db box2; put db box2; unuse db box1; mend",
+        script: "write fencing external; quiet; cut box1 box2; run 20s; use db box1; put db box1; use db box2; put db box2; unuse db box1; mend",
         command: "echo only BOX_TO_KEEP > volumes/db/check",
         alerts: &["SplitBrain"],
     },

@@ -254,6 +254,8 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetAddress(..)
         | Wish::SetSecondAddress(..)
         | Wish::TakeOver(_)
+        | Wish::SetFencing(_)
+        | Wish::ContinueWithout(_)
         | Wish::SetKey(..) => {}
     }
 }

@@ -86,7 +86,8 @@ fn row(wish: &Wish) -> &'static str {
         | SetPoolWipe(..) => ROOT,
         MakePool(_) | RemovePool(_) | RenamePool(..) | Use(..) => ROOT,
         Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
-        RenameBox(..) | RemoveBox(_) | TakeOver(_) | Join(..) | Bring(..) => ROOT,
+        RenameBox(..) | RemoveBox(_) | TakeOver(_) | SetFencing(_) | ContinueWithout(_) | Join(..)
+        | Bring(..) => ROOT,
         SetAddress(..) | SetNextAddress(..) | SetAddresses(_) | SetSecondAddress(..) => ROOT,
         Stage(..) | Unstage { .. } => ROOT,
         SetClusterName(_) | SetToken(_) | SetKey(..) | Backup(_) => ROOT,

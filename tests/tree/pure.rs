@@ -163,6 +163,8 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::TakeOver(name) => &intent.cluster.as_ref().unwrap().leader == name,
         Wish::SetPreferredLeader(name) => &intent.cluster.as_ref().unwrap().preferred == name,
         Wish::SetHealAfter(after_s) => &intent.cluster.as_ref().unwrap().heal_after_s == after_s,
+        Wish::SetFencing(by) => &intent.cluster.as_ref().unwrap().fencing == by,
+        Wish::ContinueWithout(_) => false,
         Wish::SetTrashKeep(keep_s) => &intent.cluster.as_ref().unwrap().trash_keep_s == keep_s,
         Wish::SetDuty(name, duty) => &intent.members[name].duty == duty,
         Wish::SetAddress(name, address) => &intent.members[name].address == address,

@@ -12,14 +12,14 @@ must box 2 "echo before >/mnt/db/letter && sync"
 
 say "box2 is cut off from box1: no split brain yet"
 must "$LAB" cut box2 box1
-until_state 1 db degraded 180
+until_state 1 db stopped 180
 for _ in 1 2 3 4 5 6; do
     must_fail box 1 "grep 'split brain' /cluster/health"
     must box 1 "sleep 2"
 done
 
-say "box1 is told to be Primary, and both write"
-[ "$GENERATION" = 9 ] || must box 1 "echo secondary >$V/db/on/box2/role"
+say "box1 is told that box2 is off, and both write"
+must box 1 "holdfast continue-without box2 --yes"
 promote 1 db
 # Nobody sees both: that there is one is found when they meet.
 until_box 1 60 "mkdir -p /mnt/db && mount $V/db/device /mnt/db"

@@ -136,6 +136,9 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::SetPreferredLeader(Some(name)) => set_preferred_leader(intent, name),
         Wish::SetHealAfter(after_s) => change_cluster(intent, |cluster| cluster.heal_after_s = *after_s),
         Wish::SetTrashKeep(keep_s) => change_cluster(intent, |cluster| cluster.trash_keep_s = *keep_s),
+        Wish::SetFencing(by) => change_cluster(intent, |cluster| cluster.fencing = *by),
+        // The box on which it is written carries it out.
+        Wish::ContinueWithout(_) => Ok(Txn::new()),
         Wish::SetDuty(name, duty) => member::set_duty(world, name, *duty),
         Wish::SetLabels(name, labels) => member::set_labels(intent, name, labels),
         // Where there is a leader, there is nothing to be taken over.

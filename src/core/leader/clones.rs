@@ -22,6 +22,7 @@ use holdfast_model::{
 };
 
 use super::{
+    guard,
     new_resource::{first_assignment, gets_exact_name},
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, find_places, take_leg},
@@ -118,6 +119,7 @@ pub fn assignment(
     a.tuned = tuning::for_copies(world, &a);
     while add_client(world, &mut a, &wanted) {}
     check_tie_breaker(world, &mut a, &wanted);
+    guard::review(world, &mut a);
     Ok(a)
 }
 

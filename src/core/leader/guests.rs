@@ -17,7 +17,7 @@ const PREPARE_WITHIN_MS: u64 = 60_000;
 
 /// Whether the guest can leave this leg without a restart: a third box could decide between two Primaries.
 pub fn can_migrate(source: &Replica<'_>) -> bool {
-    source.is_guarded() && (source.is_9() || can_share(source.a))
+    source.needs_majority() && (source.is_9() || can_share(source.a))
 }
 
 /// The guest has powered itself off.

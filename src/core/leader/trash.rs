@@ -72,7 +72,11 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     let is_source = copy.resource().is_some_and(|resource| resource.peers.values().any(Peer::is_sync_target));
     let cannot_go_on =
         |other: Replica<'_>| copy.a.is_fenced() && !other.is_heard() && !other.may_have_votes();
-    let is_left = Replica::copies(&copy.world, copy.a).any(cannot_go_on);
+    let has_given_way = |other: Replica<'_>| {
+        other.is_in_full_pool() && other.disk() == Some(DiskState::Diskless) && other.is_redundant()
+    };
+    let is_left =
+        Replica::copies(&copy.world, copy.a).any(|other| cannot_go_on(other) || has_given_way(other));
     good && !cut_off
         && !may_be_old(copy)
         && (nine || only || is_source || is_left || have_met(&copy.world, copy.a))

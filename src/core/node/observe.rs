@@ -27,6 +27,7 @@ use holdfast_model::{
 };
 
 use super::{Facts, Node, Output};
+use crate::plan::disk_errors::is_cut_off;
 
 /// A disk has to be blank and unchanged for so long before a pool takes it by itself: time for who plugged it
 /// in to do something with it, or to take it out again.
@@ -48,7 +49,9 @@ impl Node {
                     self.change_mine().candidates = candidates;
                     self.work.planned.claims_changed();
                 }
-                self.vgs(vgs.shared())
+                let explained = std::mem::take(&mut self.work.errors.unexplained);
+                explained.iter().for_each(|name| self.work.planned.resource_changed(name));
+                self.vgs(vgs.shared()) || !explained.is_empty()
             }
             Facts::Conf(conf) => self.conf(conf.shared()),
             Facts::Counters(counters) => {
@@ -197,7 +200,10 @@ impl Node {
 
     fn vgs(&mut self, mut vgs: Known<Shared<PoolName, Vg>>) -> bool {
         if let Known::Known(vgs) = &mut vgs {
-            vgs.values_mut().for_each(Vg::miss_as_one);
+            for vg in vgs.values_mut() {
+                vg.miss_as_one();
+                vg.rank = if vg.thin.is_some() { self.intent.rank(&self.me) } else { 0 };
+            }
         }
         let changed = self.mine().vgs != vgs;
         if changed {
@@ -336,7 +342,9 @@ impl Node {
             // DRBD's handler may have taken a fallback snapshot.
             let pool = || self.intent.assignment_of(&name)?.legs.get(&self.me)?.pool.as_ref();
             let begins = old.disk() != new.disk() && new.disk() == Some(DiskState::Inconsistent);
-            if begins && pool().is_some_and(|pool| self.intent.is_thin(pool)) {
+            let has_failed = is_cut_off(Some(old), Some(new));
+            if (begins || has_failed) && pool().is_some_and(|pool| self.intent.is_thin(pool)) {
+                self.work.errors.unexplained.extend(has_failed.then(|| name.clone()));
                 self.out.push(Output::Observe(Source::Vgs, 0));
             }
         }
@@ -404,8 +412,8 @@ impl Node {
             let found = self.mine().resource(&name).filter(|resource| resource.only_by_daemon).cloned();
             if let Some(found) = found {
                 self.put_resource(name, Some(Resource { only_by_daemon: false, ..found }));
-                self.facts_changed = true;
             }
+            self.facts_changed = true;
         }
     }
 

@@ -43,11 +43,17 @@ fn is_order(request: &Request) -> bool {
 
 impl Node {
     pub(super) fn wish(&mut self, ticket: u64, about: String, request: Request) {
-        let order = if let (Wish::TakeOver(name), None) = (&request.wish, &self.leader) {
-            Some(self.leadership.may_take_over(&self.lead_context(), name))
+        let outcome = if let (Wish::TakeOver(name), None) = (&request.wish, &self.leader) {
+            self.leadership.may_take_over(&self.lead_context(), name).err().map(Err)
+        } else if let Wish::ContinueWithout(name) = &request.wish {
+            Some(self.continue_without(name))
         } else {
             None
         };
+        // The writer may have just read here that the disk is blank.
+        if self.links.report_dirty && matches!(request.wish, Wish::SetDiskPool(_, _, Some(_))) {
+            self.send_report();
+        }
         self.writes.waiting.push(Waiting {
             ticket,
             about,
@@ -58,10 +64,11 @@ impl Node {
             seeks: false,
         });
         self.writes.expire_ms = self.writes.expire_ms.min(self.now_ms + LEADER_WITHIN_MS);
-        if let Some(Err(refusal)) = order {
-            return self.refuse_here(ticket, &refusal);
+        match outcome {
+            Some(Ok(())) => self.answer(Asker::Here { ticket }, Ok(())),
+            Some(Err(refusal)) => self.refuse_here(ticket, &refusal),
+            None => self.forward(),
         }
-        self.forward();
     }
 
     /// Somebody waits here for this box to take the lead, and nobody else has it.

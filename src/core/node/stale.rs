@@ -1,6 +1,7 @@
 //! Feeds [`core::stale`](crate::stale), and puts its results into this box's report and own store.
 
 mod contested;
+mod continue_without;
 pub(super) mod prompts;
 mod vouches;
 

@@ -21,6 +21,8 @@ const ERRORS_MS: u64 = 24 * 3_600_000;
 pub struct DiskErrors {
     /// How often DRBD has detached a copy because its disk failed or vanished.
     pub detached: u64,
+    /// Resources whose thin copy was detached since LVM was last read. Their pool may be full.
+    pub unexplained: BTreeSet<String>,
     /// Resources whose copy was detached, with the number of the worst device. The disk may have been pulled out.
     cut_off: BTreeMap<String, u16>,
     /// When those copies were attached again although no disk had come or gone, with the same number.
@@ -97,7 +99,7 @@ impl DiskErrors {
 
 /// The copy was there and is not any more, and nobody let go of it by force: that is done to one whose I/O is
 /// frozen.
-fn is_cut_off(old: Option<&Resource>, new: Option<&Resource>) -> bool {
+pub fn is_cut_off(old: Option<&Resource>, new: Option<&Resource>) -> bool {
     let had = |old: &Resource| is_attached(old) && !old.is_frozen_by("fencing");
     let gone = |new: &Resource| {
         let disk = new.devices.get(&0).map(|device| device.disk);

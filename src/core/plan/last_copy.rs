@@ -147,18 +147,39 @@ pub(super) fn reopen_only_copy(own: &Own<'_>) -> Option<Next> {
         .then(|| Next::Do([down].into_iter().chain(refresh_lvs(here, &a.id, leg)).collect()))
 }
 
+/// A copy in a full pool is detached if the other pools are about to fill too, even if none of its writes has failed yet.
+///
+/// Prevents: one volume fills all pools in turn. The next write to another volume then fails on all of its copies at once,
+/// and none is known to have every acknowledged write.
+pub(super) fn fail_first(own: &Own<'_>) -> Option<Next> {
+    let is_due =
+        own.here.current && own.a.born && own.replica().is_up_to_date() && own.replica().should_fail_first();
+    (is_due && own.resource.is_some_and(is_covered))
+        .then(|| Next::Do(vec![Step::Detach { resource: own.name() }]))
+}
+
 /// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all
-/// the same: it can be read, and files can be removed from it. Roles change meanwhile as ever.
+/// the same: it can be read, and files can be removed from it. So is one that its resync would shrink. Roles change meanwhile as ever.
 ///
 /// Prevents: the copy is attached, fails at its next write and is detached, over and over. These attempts keep the role
-/// from moving to a box with space.
+/// from moving to a box with space. Its resync leaves it Inconsistent, and can crash DRBD 8.4.
 pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref().filter(|_| !a.is_meta() && is_detached(own) && !needs_new_file(own))?;
-    let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
+    let thin = here.report.vgs.known()?.get(pool)?.thin?;
+    if here.errors.unexplained.contains(&a.resource) {
+        return Some(Next::Wait(WaitsFor::Sight(Unseen::Lvm)));
+    }
+
+    let is_worth_trying = own.replica().would_shrink() && !here.errors.has_errors(&a.resource);
     let is_linked = own.resource.is_some_and(|r| r.peers.values().any(Peer::has_good_copy));
+    let is_covered = here.stale.lost.was_covered(&a.resource);
+    let failed_later = |other: Replica<'_>| other.on != here.me && other.has_disk() && other.may_be_newest();
+    let is_spare = (is_linked || is_covered) && has_good_elsewhere(here, a)
+        || is_covered && Replica::copies(&here.world, a).any(failed_later);
+
     let role = || role(own).filter(|next| here.current && matches!(next, Next::Do(_)));
-    (is_full && is_linked && has_good_elsewhere(here, a))
+    (thin.full && is_spare && !is_worth_trying)
         .then(|| role().unwrap_or_else(|| Next::Wait(WaitsFor::Full(pool.clone()))))
 }
 

@@ -47,7 +47,7 @@ fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
     let creates = wants_thin && wanted.data > Size(0) && vg.unwiped.lvs.is_empty() && !vg.has_volumes();
     let needs_work = |thin: Thin| thin != wanted || thin.inactive || thin.failed || thin.autoactivates;
     (vg.manages_thin() && vg.thin.map_or(creates, needs_work))
-        .then(|| Step::Snap(SnapStep::FitThin(pool.clone())))
+        .then(|| Step::Snap(SnapStep::FitThin(pool.clone(), here.world.intent.rank(here.me))))
 }
 
 /// The pool of an LV in these steps, if its thin pool is being checked. The cluster store lies outside of that.

@@ -7,6 +7,7 @@ pub(super) mod dual_primary;
 pub(super) mod evicted;
 pub(super) mod former_copy;
 mod frozen;
+pub(super) mod guard;
 pub(super) mod joining;
 pub(super) mod leaderless;
 pub(super) mod leaving;

@@ -17,7 +17,7 @@ use super::{
     last_copy,
     lvs::{self, build_lvs, pool_with_missing},
     quorum::{
-        dual_primary, evicted, former_copy, joining, leaderless, leaving, lost_disks, meta_split,
+        dual_primary, evicted, former_copy, guard, joining, leaderless, leaving, lost_disks, meta_split,
         missed_writes, tie_breaker,
     },
     running::{check, format, seed, sync},
@@ -34,7 +34,7 @@ enum Class {
     Voters,
     /// A tie-breaker acts on old knowledge, and stores none.
     TieBreaker,
-    /// DRBD 8.4 has no quorum.
+    /// DRBD 8.4 has no quorum, and neither have two boxes.
     NoQuorum,
     /// A defect or limit of DRBD.
     Defect,
@@ -61,6 +61,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (EmptyVote,  lost_disks::refuse_vote,          "a copy that was away refuses an untrusted vote"),
     (TieBreaker, tie_breaker::give_up_tie,         "a copy that missed writes drops its tie-breaker quorum"),
     (Voters,     leaderless::distrust_metadata,    "a copy that boots alone drops a quorum from its metadata"),
+    (NoQuorum,   guard::outlive_peer,              "a guarded copy opens once the other box is known to be off"),
     (Routine,    bring_up::see_files,              "unreadable .res files are left alone"),
     (LastCopy,   last_copy::keep_copy,             "a leaving copy stays until the others have its data"),
     (LastCopy,   last_copy::detach_vanished,       "a copy whose volume group is gone is detached"),
@@ -76,6 +77,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (EmptyVote,  lvs::stay_down,                   "a resource whose lost copy may be the newest stays down"),
     (Voters,     lvs::make_way,                    "a box without its LV goes down if it refuses a new copy"),
     (LastCopy,   lvs::leave_bad_disk,              "a copy moves off a disk with errors"),
+    (LastCopy,   last_copy::fail_first,            "a copy in a full pool leaves before the last pool fills"),
     (LastCopy,   last_copy::wait_for_room,         "a copy in a full pool stays detached while another is good"),
     (LastCopy,   last_copy::close_without_lvs,     "a leg without its LVs is only demoted"),
     (Routine,    bring_up::leave_others_resource,  "another volume's DRBD resource is left alone"),

@@ -132,13 +132,25 @@ pub(super) fn format(own: &Own<'_>) -> Option<Next> {
     })
 }
 
-/// DRBD 8.4: the copy came up while there was another to ask about, and is the only one now. Its kernel would
-/// call it Consistent until it is Primary, and the LV of the other would be kept for as long.
+/// The copy came up while there was another to ask about, and is the only one with data now. DRBD 8.4 would call it
+/// Consistent until it is Primary, and the LV of the other would be kept for as long. DRBD 9 would never promote it.
 fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
     let Own { here, a, .. } = *own;
-    let asks = a.asks() || own.file.is_none_or(|file| file.majority);
-    let is_only = || here.world.intent.with_leaving(a).replicas().eq([here.me]);
-    !own.drbd.is_9() && !a.is_meta() && device.disk == DiskState::Consistent && !asks && is_only()
+    if a.is_meta()
+        || device.disk != DiskState::Consistent
+        || a.asks()
+        || own.file.is_none_or(|file| file.majority)
+    {
+        return false;
+    }
+
+    let is_empty = |other: &Replica<'_>| {
+        let is_empty =
+            |peer: &Peer| peer.role == Role::Secondary && peer.disk() == Some(DiskState::Inconsistent);
+        own.drbd.is_9() && own.replica().peer(other).is_some_and(is_empty)
+    };
+    Replica::all(&here.world, &here.world.intent.with_leaving(a))
+        .all(|leg| leg.on == here.me || is_empty(&leg))
 }
 
 /// The copies are to be compared by this box, and for as long as they differ the others are to get what is
@@ -214,7 +226,7 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
             is_known || links::may_win(&here.world, a, here.me)
         }
         // Nobody votes, and the other copy is there, too: which one is newer is known when they have met.
-        None => fence::stands_alone(resource) || !is_there(),
+        None => own.replica().awaited_peer().is_none() && (fence::stands_alone(resource) || !is_there()),
         Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
         Some(_) => !a.is_fenced() || here.verdicts.get(&a.id) == Some(&Verdict::Won),
     };

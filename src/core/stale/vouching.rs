@@ -114,7 +114,7 @@ impl Claim<'_> {
             [copy.peer(other), other.peer(copy)].iter().all(|peer| peer.is_some_and(Peer::has_same));
         own.sees_good(copy)
             && copy.has_quorum()
-            && copy.is_guarded()
+            && copy.needs_majority()
             && (is_primary || are_in_sync || is_gone(other))
     }
 }

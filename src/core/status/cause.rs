@@ -67,6 +67,13 @@ pub enum Stop {
     NoQuorum,
     /// DRBD 8.4: this box's copy lacks a majority of votes.
     NoVotes(BoxName),
+    /// The guard keeps the copy on `closed` from being opened, since that on `other` may be newer.
+    Closed {
+        /// The box that is reachable.
+        closed: BoxName,
+        /// The box that it is not connected to.
+        other: BoxName,
+    },
     /// No UpToDate copy is reachable: the state of each copy.
     NoCopy(String),
 }
@@ -96,6 +103,9 @@ impl fmt::Display for Stop {
             }
             Self::NoQuorum => f.write_str("no quorum"),
             Self::NoVotes(on) => write!(f, "no majority of boxes confirms that the copy on {on} is current"),
+            Self::Closed { closed, other } => {
+                write!(f, "the copy on {closed} may be stale, since it is not connected to {other}")
+            }
             Self::NoCopy(copies) => write!(f, "no UpToDate copy is reachable: {copies}"),
         }
     }

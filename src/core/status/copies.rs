@@ -212,7 +212,7 @@ fn perhaps_old(view: &View, assignment: &Assignment, about: &str) -> Option<Stri
     let nine = view.current(me)?.drbd_version?.is_9();
     let decided = if nine { assignment.legs.len() != 2 } else { assignment.is_fenced() };
     let other = assignment.replicas().find(|name| *name != me && !view.reports.contains_key(*name))?;
-    (!decided && assignment.born).then(|| {
+    (!decided && !assignment.is_guarded() && assignment.born).then(|| {
         format!(
             "{about}: {other} was not reachable at any time after holdfast started on {me}. If {other} \
              used the volume while {me} was off, the copy here is STALE: do not use it until {other} is \
@@ -339,6 +339,14 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
             "{about}: stopped: {why}; it continues if that disk returns; otherwise release the disk as health says, and \
              restore the volume from a backup"
         )),
+        State::Stopped(why @ Stop::Closed { closed, other })
+            if !view.is_early && !view.alive.contains(other) =>
+        {
+            Some(format!(
+                "{about}: stopped: {why}; bring {other} back; or make sure that it is off, and run this on {closed}: \
+             holdfast continue-without {other}"
+            ))
+        }
         State::Stopped(why) => {
             if let Some(inactive) = assignment.and_then(|assignment| sleeping(view, assignment)) {
                 return Some(format!("{about}: stopped: {why}; a copy exists but is inactive: {inactive}"));

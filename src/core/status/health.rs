@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     drbd::{numbers::PEER_PORT, vote::majority},
+    intent::FencedBy,
     intent::{Assignment, DiskWish, Duty, Member, Volume},
+    level,
     refusal::one_line,
     report::{Known, Report, TroubleKind},
     step::lane,
@@ -94,7 +96,7 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
 pub fn advice(view: &View) -> Vec<Problem> {
     let boots = view.all_current().flat_map(|(name, report)| mounts::better_options(view, name, report));
     Code::QuorumAdvice
-        .each(CLUSTER, third_box(view))
+        .each(CLUSTER, third_box(view).into_iter().chain(unguarded(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, network::changes_family(view).into_iter().chain(boots)))
         .chain(Code::QuorumAdvice.each(CLUSTER, without_vote(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
@@ -175,6 +177,15 @@ fn third_box(view: &View) -> Option<String> {
         _ => "two boxes have no majority when one fails, so the leader cannot fail over. Add a third box, \
              which needs no disks: cat /cluster/token, and holdfast join TOKEN on the new box"
             .to_owned(),
+    })
+}
+
+fn unguarded(view: &View) -> Option<String> {
+    let is_off = view.intent.cluster.as_ref()?.fencing == FencedBy::None;
+    (is_off && view.intent.members.len() == 2 && view.intent.level() >= level::CURRENT).then(|| {
+        "a box that has lost the other one can open a stale copy. To prevent that: echo internal > fencing. If other \
+         software powers a lost box off first: echo external > fencing"
+            .to_owned()
     })
 }
 

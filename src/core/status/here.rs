@@ -1,7 +1,7 @@
 //! What of this box can be used now, for those who wait for it while the box boots.
 
 use holdfast_model::{
-    drbd::{DiskState, DrbdVersion, Resource},
+    drbd::{DiskState, DrbdVersion, Resource, guard},
     intent::Assignment,
     refusal::one_line,
 };
@@ -27,6 +27,17 @@ pub fn checking_here(view: &View) -> Vec<String> {
 /// Whether [`checking_here`] lists this resource.
 pub fn is_checked_here(view: &View, a: &Assignment) -> bool {
     own_leg(view, a).is_some_and(|leg| leg.awaits_check())
+}
+
+/// The volumes whose copy on this box is closed, or about to be, for lack of a box that is unreachable.
+pub fn closed_here(view: &View) -> Vec<String> {
+    let lacks_box =
+        |leg: &Replica<'_>| leg.a.is_guarded() && leg.a.replicas().any(|on| !view.alive.contains(on));
+    let is_closed = |it: &Resource| guard::may_close(it) || view.promoting.contains(&it.name);
+    let closed = own(view).filter(lacks_box).filter(|leg| leg.resource().is_some_and(is_closed));
+    let mut names = Vec::from_iter(closed.map(|leg| leg.a.name().to_owned()));
+    names.sort();
+    names
 }
 
 fn own(view: &View) -> impl Iterator<Item = Replica<'_>> {

@@ -97,7 +97,9 @@ fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<
 
 /// A thin pool that cannot use all of its disks.
 fn oversized(Part { on, pool, vg, .. }: &Part<'_>) -> Option<String> {
-    let is_capped = pool.kind == PoolKind::Thin && vg.manages_thin() && vg.thin_room() >= Thin::DATA_MOST;
+    let is_capped = pool.kind == PoolKind::Thin
+        && vg.manages_thin()
+        && vg.thin.unwrap_or_default().room(vg.size_for_thin(), vg.free_for_thin(), 0) >= Thin::DATA_MOST;
     (is_capped && pool.warn_percent != Some(0)).then(|| {
         format!(
             "{on}: pool {} can use only {} of its {}, the limit of a thin pool: put further disks into another pool",

@@ -338,6 +338,11 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
             is_inconsistent: disk == Some(DiskState::Inconsistent),
         });
     }
+    if let Some((copy, other)) =
+        Replica::copies(&view.world(), assignment).find_map(|it| Some((it, it.awaited_peer()?)))
+    {
+        return State::Stopped(Stop::Closed { closed: copy.on.clone(), other: other.on.clone() });
+    }
     if let Some(on) = left_out_and_counted(view, assignment) {
         return State::Stopped(Stop::Evicted(on.clone()));
     }

@@ -124,7 +124,7 @@ fn disks(report: &Report) -> String {
 fn free(report: &Report) -> String {
     let Some(vgs) = report.vgs.known() else { return "-".to_owned() };
     let words =
-        vgs.iter().map(|(pool, vg)| format!("{pool}: {} of {}", vg.unused().about(), vg.size.about()));
+        vgs.iter().map(|(pool, vg)| format!("{pool}: {} of {}", vg.available().about(), vg.size.about()));
     let words: Vec<_> = words.collect();
     if words.is_empty() { "-".to_owned() } else { words.join(", ") }
 }

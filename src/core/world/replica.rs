@@ -9,7 +9,7 @@ mod redundancy;
 
 use holdfast_model::{
     drbd::{
-        Device, DiskState, DrbdVersion, Peer, Resource, Role, fence::linked_disk, res_file::ConfFile,
+        Device, DiskState, DrbdVersion, Peer, Resource, Role, fence::linked_disk, guard, res_file::ConfFile,
         vote::majority,
     },
     intent::{Assignment, Leg, Removal},
@@ -260,7 +260,15 @@ impl<'a> Replica<'a> {
     }
 
     fn permits_io(&self) -> bool {
-        self.running().is_some_and(|(it, _)| !it.lacks_quorum() && !it.is_frozen()) && !self.lacks_votes()
+        self.running().is_some_and(|(it, _)| !it.lacks_quorum() && !it.is_frozen())
+            && !self.lacks_votes()
+            && self.awaited_peer().is_none()
+    }
+
+    /// The other copy, if the [guard] keeps this one closed.
+    pub fn awaited_peer(&self) -> Option<Self> {
+        self.resource().filter(|resource| self.a.is_guarded() && guard::is_closed(resource))?;
+        Self::copies(&self.world, self.a).find(|other| other.on != self.on)
     }
 
     /// DRBD 8.4: the copy is alone and Secondary, and too few boxes are reachable to vote for its promotion. DRBD 9: it refuses

@@ -133,6 +133,7 @@ impl<'a> Replica<'a> {
             .or_else(|| user().map(|leg| Obstacle::InUse(leg.on)))
             .or_else(|| newest_is_lost(&self.world, self.a).map(Obstacle::Newer))
             .or_else(|| doubts.find(|doubt| !(alone && matches!(doubt, Obstacle::Unguarded(_)))))
+            .or_else(|| self.awaited_peer().map(|other| Obstacle::Newer(other.on)))
     }
 
     /// Its daemon has no link to this box, but has one to a third.
@@ -142,7 +143,7 @@ impl<'a> Replica<'a> {
     }
 
     /// A majority decides whether this copy may be written without the others.
-    pub fn is_guarded(&self) -> bool {
+    pub fn needs_majority(&self) -> bool {
         let file = self.report().and_then(|report| report.conf.known()?.get(&self.a.resource));
         if self.is_9() { file.is_some_and(|file| file.majority) } else { self.a.is_fenced() }
     }
@@ -185,7 +186,7 @@ impl<'a> Replica<'a> {
                 .then_some(Obstacle::Unconfirmed(other.on))
         } else if other.is_back_from_serving() || other.served_after(self) {
             Some(Obstacle::Newer(other.on))
-        } else if !self.is_guarded() {
+        } else if !self.needs_majority() {
             Some(Obstacle::Unguarded(other.on))
         } else if !self.is_9() {
             // The promotion itself asks a majority of daemons.

@@ -4,7 +4,10 @@ use holdfast_model::{
     intent::{Assignment, Removal},
     report::{Lv, Report, Vg},
     step::lane,
-    storage::headroom,
+    storage::{
+        headroom,
+        thin::{LAST_RANK, rank_bytes},
+    },
     values::{
         names::{BoxName, PoolName},
         size::Size,
@@ -21,6 +24,42 @@ const PURGE_BELOW: Size = Size(100 << 30);
 
 fn written(copy: &Replica<'_>) -> Size {
     copy.lvs().map(Lv::written).fold(Size(0), Size::plus)
+}
+
+/// A thin pool could run full as soon as another, given that their reserves differ.
+fn is_nearly_full(vg: &Vg) -> bool {
+    let margin = Size(rank_bytes(vg.size_for_thin()) * u64::from(LAST_RANK + 1));
+    vg.thin.is_some_and(|thin| thin.full || vg.unwritten() <= margin)
+        || fullness(vg).is_some_and(|(_, meta_percent)| meta_percent >= PURGE_PERCENT)
+}
+
+impl Replica<'_> {
+    /// Its thin pool is full.
+    pub fn is_in_full_pool(&self) -> bool {
+        self.lv().is_some_and(|(_, vg)| vg.thin.is_some_and(|thin| thin.full)) && !self.a.is_meta()
+    }
+
+    /// A good copy in a pool with space holds less data than this one, as after `fstrim`. A resync would free space here.
+    pub fn would_shrink(&self) -> bool {
+        let mut sources =
+            Self::copies(&self.world, self.a).filter(|it| it.is_up_to_date() && !it.is_in_full_pool());
+        // LVs report whole sixteenths, and may differ in their headroom.
+        let margin = self.lvs().map(|lv| Size(lv.size.bytes() / 32)).fold(Size(0), Size::plus);
+        sources.any(|source| source.lv().is_some() && written(&source).plus(margin) < written(self))
+    }
+
+    /// Its pool is full, those of all other good copies nearly are, and one of these is to fail last: one with space, or else
+    /// that of the lowest rank.
+    pub fn should_fail_first(&self) -> bool {
+        let others = || Self::copies(&self.world, self.a).filter(|it| it.on != self.on && it.is_up_to_date());
+        let order = |it: &Self| (it.is_in_full_pool(), self.world.intent.rank(it.on), it.on);
+        let stays_full = |(report, vg)| self.world.is_running_out(self.on, report, vg);
+        self.is_in_full_pool()
+            && self.report().zip(self.vg()).is_some_and(stays_full)
+            && !self.would_shrink()
+            && others().all(|other| other.lv().is_some_and(|(_, vg)| is_nearly_full(vg)))
+            && others().any(|other| order(&other) < order(self))
+    }
 }
 
 impl World<'_> {

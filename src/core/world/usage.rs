@@ -6,7 +6,7 @@
 //! heard neither is known.
 
 use holdfast_model::{
-    drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
+    drbd::{DiskState, DrbdVersion, Peer, Resource, Role, guard},
     intent::{Assignment, Volume},
     values::names::BoxName,
 };
@@ -70,6 +70,7 @@ pub fn works_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> bool {
         && device.quorum != Some(false)
         && !resource.is_frozen()
         && !lacks_votes(world, a, on, resource)
+        && !(a.is_guarded() && guard::is_closed(resource))
 }
 
 /// A box that has the device open, as far as is known: by its own word, by its peers', or, where it is away,

@@ -77,7 +77,7 @@ pub struct View {
     pub new: Shared<VolumeId, u64>,
     /// Copies that were added a moment ago, by resource and node id: that they are not connected is no problem.
     pub joining: BTreeSet<(VolumeId, u8)>,
-    /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.
+    /// Resources that this box is making Primary, also for a moment. DRBD 8.4 says so before their devices can be written.
     pub promoting: BTreeSet<String>,
     /// Resources that this box is making Secondary. DRBD may still say Primary.
     pub demoting: BTreeSet<String>,

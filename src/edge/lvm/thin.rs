@@ -11,12 +11,12 @@ use std::{
 };
 
 use holdfast_model::{
-    report::SnapLv,
+    report::{SnapLv, Vg},
     step::{LvRef, SnapRef, StepClass, StepError, Take, errors::refused},
     storage::{
         extent::Extent,
         lv,
-        thin::{CHUNK_BYTES, THIN_LV, Thin},
+        thin::{CHUNK_BYTES, LAST_RANK, THIN_LV, Thin},
     },
     values::{names::PoolName, size::Size},
 };
@@ -115,7 +115,7 @@ pub(super) fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v 
 impl Lvm {
     /// Creates the group's thin pool, or activates it, also after a failure, and grows it to what is promised in it.
     /// Afterwards LVM no longer activates it at boot.
-    pub fn fit_thin(&self, pool: &PoolName) -> Result<(), StepError> {
+    pub fn fit_thin(&self, pool: &PoolName, rank: u8) -> Result<(), StepError> {
         let one_turn = |vg: &report::Vg| {
             if has_failed_pool(vg) {
                 return self.deactivate_all(vg).and_then(|()| self.activate_thin_pool(vg)).and(Ok(false));
@@ -125,7 +125,7 @@ impl Lvm {
             if own_pool_in(vg).is_some_and(|pool| !pool.active) {
                 self.activate_thin_pool(vg)?;
             } else {
-                self.fit(vg, Size(0))?;
+                self.fit_as(vg, Size(0), rank)?;
             }
             Ok(has_more)
         };
@@ -135,7 +135,11 @@ impl Lvm {
 
     /// Makes the thin pool, or has it grow, for `more` bytes of LVs than there are. In the group's turn.
     pub(super) fn fit(&self, vg: &report::Vg, more: Size) -> Result<(), StepError> {
-        let facts = vg_facts(vg);
+        self.fit_as(vg, more, LAST_RANK)
+    }
+
+    fn fit_as(&self, vg: &report::Vg, more: Size, rank: u8) -> Result<(), StepError> {
+        let facts = Vg { rank, ..vg_facts(vg) };
         if !facts.manages_thin() {
             return Ok(());
         }
@@ -147,6 +151,7 @@ impl Lvm {
                 Thin::default().fitted(
                     facts.size_for_thin(),
                     facts.free_for_thin(),
+                    rank,
                     facts.extent,
                     wanted.data.min(FIRST_DATA),
                 ),

@@ -88,9 +88,8 @@ pub const RECORDS_MAX: Size = Size(9 << 20);
 pub(crate) const VOTERS_MIN: usize = 3;
 
 /// For `skip_serializing_if`.
-#[allow(clippy::trivially_copy_pass_by_ref)] // serde calls it so
-pub fn is_zero(n: &u32) -> bool {
-    *n == 0
+pub fn is_zero<T: Default + PartialEq>(n: &T) -> bool {
+    *n == T::default()
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // serde calls it so

@@ -32,6 +32,8 @@ pub const MARK: &str = "# Made by holdfast";
 pub const NOBODY: &str = "holdfast-nobody";
 /// What 8.4's kernel runs to ask; it answers with one of `core::fence`'s codes.
 pub const FENCE_HANDLER: &str = "/usr/sbin/holdfast fence-peer";
+/// What the kernel runs for the [guard](super::guard).
+const GUARD_HANDLER: &str = "/usr/sbin/holdfast guard";
 /// Begins the line that says for how many peers the metadata are made, where that is not the usual number.
 const PEERS: &str = "# Peers: ";
 /// With this line the kernel asks for a majority.
@@ -56,6 +58,8 @@ const PING_OFTEN: &str = "ping-int 3;";
 const NOTICE_LAST: &str = "ping-timeout 80;";
 /// With this line 8.4's kernel asks the boxes' daemons.
 const FENCING: &str = "fencing resource-and-stonith;";
+/// With this line the kernel has the [guard](super::guard).
+const GUARD: &str = "fencing resource-only;";
 
 /// The text of such a file, asked line by line. For all of it at once, checked: [`ResFile::content`].
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +90,11 @@ impl<'a> ResFile<'a> {
     /// 8.4's kernel asks the boxes' daemons before it goes on without its peer.
     pub fn asks(self) -> bool {
         self.0.contains(FENCING)
+    }
+
+    /// It has the [guard](super::guard).
+    pub fn is_guarded(self) -> bool {
+        self.0.contains(GUARD)
     }
 
     /// DRBD 9: it enables quorum by majority.

@@ -143,6 +143,7 @@ impl Aliases {
             | Wish::SetDuty(on, _)
             | Wish::SetLabels(on, _)
             | Wish::TakeOver(on)
+            | Wish::ContinueWithout(on)
             | Wish::SetAddress(on, _)
             | Wish::SetNextAddress(on, _)
             | Wish::SetSecondAddress(on, _)
@@ -153,7 +154,8 @@ impl Aliases {
             Wish::MakeVolume(_) | Wish::RemoveVolume(_) | Wish::RenameVolume(..) => {}
             Wish::BringBack(..) | Wish::Purge(_) | Wish::MakePool(_) | Wish::SetOperators(..) => {}
             Wish::RenameGroup(..) | Wish::MakeGroup(_) | Wish::RemoveGroup(_) => {}
-            Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetClusterName(_) => {}
+            Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetFencing(_) | Wish::SetClusterName(_) => {
+            }
             Wish::SetProperties(..)
             | Wish::Unchanged(..)
             | Wish::SettingsUnchanged(_)

@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::growth_history::Growth;
+use super::{fencing::FencedBy, growth_history::Growth};
 use crate::{
     level,
     storage::{
@@ -53,6 +53,9 @@ pub struct Cluster {
     /// For so long a removed volume can be restored. 0: it is gone at once.
     #[serde(default = "trash_keep")]
     pub trash_keep_s: u64,
+    /// What keeps two boxes from using a stale copy.
+    #[serde(default, skip_serializing_if = "FencedBy::is_none")]
+    pub fencing: FencedBy,
     /// The Unix group that may manage volumes and groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operators: Option<UnixGroup>,
@@ -93,6 +96,7 @@ impl Cluster {
             preferred,
             heal_after_s,
             trash_keep_s,
+            fencing: FencedBy::Internal,
             operators: None,
             snapshot_pause_s: None,
             properties: Properties::default(),
@@ -177,6 +181,9 @@ pub struct Member {
     /// The [`level`] that it last reported. None: a release before 0.4.0 stored it, and it has not reported since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
+    /// See [`Intent::rank`](super::Intent::rank). None: it founded the cluster, or joined under an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u8>,
     /// Where it stands, or what else it has in common with others.
     #[serde(default, skip_serializing_if = "Labels::is_none")]
     pub labels: Labels,
@@ -205,6 +212,7 @@ impl Member {
             duty,
             evicted,
             level: Some(level::CURRENT),
+            rank: None,
             labels,
             uses: BTreeMap::new(),
             properties: Properties::default(),

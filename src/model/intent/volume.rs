@@ -369,7 +369,7 @@ pub struct Assignment {
     pub peers: Peers,
     /// Some replica has been UpToDate: from now on data is only ever taken from an UpToDate copy.
     pub born: bool,
-    /// Whether the boxes vote about it (8.4).
+    /// Whether it is guarded, or the boxes vote about it (8.4).
     #[serde(flatten)]
     pub fencing: Fencing,
     /// How often fencing was requested: what a box says of an earlier time says nothing of this one.
@@ -508,7 +508,12 @@ impl Assignment {
 
     /// DRBD 8.4: its files ask for fencing, or are to.
     pub fn asks(&self) -> bool {
-        self.fencing != Fencing::Off
+        matches!(self.fencing, Fencing::Requested | Fencing::Voted)
+    }
+
+    /// Its files have the [guard](crate::drbd::guard), or are to.
+    pub fn is_guarded(&self) -> bool {
+        self.fencing == Fencing::Guarded
     }
 
     /// DRBD 8.4: the boxes vote about it.

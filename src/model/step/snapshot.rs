@@ -45,8 +45,9 @@ impl Take {
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapStep {
-    /// Create the group's thin pool, or grow it to what is promised in it.
-    FitThin(PoolName),
+    /// Create the group's thin pool, or grow it to what is promised in it, as far as this
+    /// [rank](crate::intent::Intent::rank) allows. Other steps that grow it assume the highest rank.
+    FitThin(PoolName, u8),
     /// Remove the group's thin pool; refused while anything lies in it.
     RemoveThin(PoolName),
     /// Do all that takes time and can be done before I/O is held: make room, write dirty pages, and create the
@@ -96,7 +97,7 @@ impl fmt::Display for SnapStep {
         let names =
             |held: &[Held]| held.iter().map(|one| one.resource.as_str()).collect::<Vec<_>>().join(" ");
         match self {
-            Self::FitThin(pool) => write!(f, "grow the thin pool of {pool}"),
+            Self::FitThin(pool, _) => write!(f, "grow the thin pool of {pool}"),
             Self::RemoveThin(pool) => write!(f, "remove the empty thin pool of {pool}"),
             Self::Prepare { held, .. } => write!(f, "prepare a snapshot of {}", names(held)),
             Self::Hold { held, .. } => write!(f, "hold the I/O of {}", names(held)),

@@ -2,6 +2,9 @@
 //!
 //! It grows when room is promised, not when it is written: by as much as its LVs and snapshots could ever
 //! take, as far as the group and its metadata go. So it is full only when it cannot grow, whether a daemon runs or not.
+//!
+//! Equal pools with equal data would fail at the same write, and no copy would be known to have all others. So each box
+//! leaves a different reserve, and one copy fails last.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +17,15 @@ pub const CHUNK_BYTES: u64 = 64 << 10;
 /// How much may be promised where nobody has said it, in percent of the room that there is. Clones and
 /// backup images count in full although they take next to nothing, so it is the highest that can be set.
 pub const OVERCOMMIT_PERCENT: u16 = 10_000;
+
+/// The highest [rank](crate::intent::Intent::rank) of a box.
+pub const LAST_RANK: u8 = 15;
+
+/// The bytes that a group of this size leaves free for each rank of its box. They have to exceed the writes in flight, which
+/// DRBD's activity log limits to 4.8 GiB by default.
+pub fn rank_bytes(size: Size) -> u64 {
+    (size.bytes() / 64).min(8 << 30)
+}
 
 /// The kernel's thin-provisioning.rst reckons with 48 bytes of metadata for a chunk; this is 64.
 const DATA_PER_META: u64 = CHUNK_BYTES / 64;
@@ -61,24 +73,25 @@ impl Thin {
     /// The most data that this metadata maps: 15 TiB. `lvcreate` refuses much more; `lvextend` does not check.
     pub const DATA_MOST: Size = Size(Self::META_MOST * DATA_PER_META);
 
-    /// How large its data can become in a group of `size` that has `free` left. A 128th of the group stays
+    /// How large its data can become in a group of `size` that has `free` left, on a box of `rank`. A 128th of the group stays
     /// free, so that the metadata can grow on the day when both are full. It does not grow past
     /// [`Thin::DATA_MOST`]; one that is larger already, like a zpool, keeps its size.
-    pub fn room(&self, size: Size, free: Size) -> Size {
+    pub fn room(&self, size: Size, free: Size, rank: u8) -> Size {
         let for_meta = META_LEAST.saturating_sub(self.meta.bytes()) * 2;
         let kept = (size.bytes() / 128).max(2 * META_LEAST) + for_meta;
         Size(self.data.bytes().saturating_add(free.bytes().saturating_sub(kept)))
             .min(Self::DATA_MOST)
+            .minus(Size(rank_bytes(size) * u64::from(rank)))
             .max(self.data)
     }
 
     /// What it is to grow to, where its LVs and snapshots have `promised` between them. Both sizes are whole
     /// extents, and neither is less than now.
-    pub fn fitted(&self, size: Size, free: Size, extent: Size, promised: Size) -> Self {
+    pub fn fitted(&self, size: Size, free: Size, rank: u8, extent: Size, promised: Size) -> Self {
         let extent = extent.bytes().max(1);
         let down = |bytes: u64| bytes / extent * extent;
         let up = |bytes: u64| down(bytes.saturating_add(extent - 1));
-        let data = up(promised.bytes()).min(down(self.room(size, free).bytes())).max(self.data.bytes());
+        let data = up(promised.bytes()).min(down(self.room(size, free, rank).bytes())).max(self.data.bytes());
         let wanted = (data / DATA_PER_META).max(self.meta_used.bytes().saturating_mul(2));
         let left = free.bytes().saturating_sub(data - self.data.bytes());
         let meta = up(wanted.clamp(META_LEAST, Self::META_MOST))
@@ -109,12 +122,12 @@ mod tests {
         for size in [64 * M, 1 << 30, 1 << 40, 100 << 40] {
             let (mut thin, mut free) = (Thin::default(), size);
             for promised in [4 * M, size / 2, size, 3 * size] {
-                let new = thin.fitted(Size(size), Size(free), EXTENT, Size(promised));
+                let new = thin.fitted(Size(size), Size(free), 0, EXTENT, Size(promised));
                 let taken = new.data.0 - thin.data.0 + 2 * (new.meta.0 - thin.meta.0);
                 assert!(taken <= free && new.meta.0 >= META_LEAST, "{new:?} of {free}");
                 assert!(new.data.0 >= promised.min(size / 2).min(15 << 40), "{new:?} for {promised}");
                 (thin, free) = (new, free - taken);
-                assert_eq!(thin.fitted(Size(size), Size(free), EXTENT, Size(promised)), thin);
+                assert_eq!(thin.fitted(Size(size), Size(free), 0, EXTENT, Size(promised)), thin);
             }
         }
     }
@@ -125,16 +138,28 @@ mod tests {
         for (now_tib, most_tib) in [(0, 15), (14, 15), (18, 18)] {
             let thin = Thin { data: Size(now_tib << 40), ..Thin::default() };
             let (free, most) = (Size(size.0 - thin.data.0), Size(most_tib << 40));
-            assert_eq!((thin.room(size, free), thin.fitted(size, free, EXTENT, size).data), (most, most));
+            assert_eq!(
+                (thin.room(size, free, 0), thin.fitted(size, free, 0, EXTENT, size).data),
+                (most, most)
+            );
+        }
+    }
+
+    #[test]
+    fn equal_groups_differ_by_rank_at_any_size() {
+        for (size, step) in [(4 << 30, 64 * M), (4 << 40, 8 << 30), (40 << 40, 8 << 30)] {
+            let size = Size(size);
+            let data = |rank| Thin::default().fitted(size, size, rank, EXTENT, size).data.0;
+            assert!((0..LAST_RANK).all(|rank| data(rank) - data(rank + 1) == step), "{size:?}");
         }
     }
 
     #[test]
     fn metadata_that_fills_can_grow_when_the_data_has_taken_all() {
         let size = Size(1 << 40);
-        let thin = Thin::default().fitted(size, size, EXTENT, Size(2 << 40));
+        let thin = Thin::default().fitted(size, size, 0, EXTENT, Size(2 << 40));
         let free = Size(size.0 - thin.data.0 - 2 * thin.meta.0);
         let filled = Thin { meta_used: thin.meta, ..thin };
-        assert_eq!(filled.fitted(size, free, EXTENT, Size(2 << 40)).meta.0, 2 * thin.meta.0);
+        assert_eq!(filled.fitted(size, free, 0, EXTENT, Size(2 << 40)).meta.0, 2 * thin.meta.0);
     }
 }

@@ -347,8 +347,17 @@ impl World {
             || relinks
             || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary
             || attaches;
+        // Its next write would detach it.
+        let is_full = matches!(step, Step::Detach { .. })
+            && self.boxes[at].storage.look_vgs().values().any(|vg| vg.thin.is_some_and(|thin| thin.full));
         let lost = before.reached.saturating_sub(now.reached);
-        if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(id, step, &apart) {
+        if !syncs
+            && !frozen
+            && !is_full
+            && lost > 0
+            && now.kept < wanted
+            && lost > self.behind_a_cut(id, step, &apart)
+        {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);

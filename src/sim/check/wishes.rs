@@ -414,6 +414,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetPreferredLeader(name), Change::Put(Record::Cluster(c))) => &c.preferred == name,
         (Wish::SetHealAfter(after_s), Change::Put(Record::Cluster(c))) => &c.heal_after_s == after_s,
         (Wish::SetTrashKeep(keep_s), Change::Put(Record::Cluster(c))) => &c.trash_keep_s == keep_s,
+        (Wish::SetFencing(by), Change::Put(Record::Cluster(c))) => &c.fencing == by,
         (Wish::SetDuty(name, duty), Change::Put(Record::Member(m))) => (&m.name, &m.duty) == (name, duty),
         (Wish::Use(on, uses), Change::Put(Record::Member(m))) => {
             &m.name == on && uses.iter().all(|(pool, typed)| m.uses.contains_key(pool) == typed.is_some())
@@ -571,7 +572,10 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
             Some(Record::Member(member)) => member.leaving,
             _ => true,
         },
+        // It is not stored.
+        Wish::ContinueWithout(_) => true,
         Wish::SetTrashKeep(_)
+        | Wish::SetFencing(_)
         | Wish::SetPoolWarn(..)
         | Wish::SetPoolWipe(..)
         | Wish::SetOperators(..)

@@ -51,6 +51,9 @@ impl Cluster {
         if node.links.iter().any(|link| link.fenced && !link.is_up() && link.disk > DiskState::Outdated) {
             return Err(NOT_OUTDATED);
         }
+        if node.is_closed() && !force {
+            return Err(NOT_OUTDATED);
+        }
         let forced = force && node.disk >= DiskState::Inconsistent;
         if !node.has_data() && !node.is_believed(world) && !forced {
             return Err(NO_DATA);
@@ -99,6 +102,7 @@ impl Cluster {
             node.disk = DiskState::UpToDate;
         }
         node.role = Role::Primary;
+        node.unconfirmed = false;
         node.auto_promoted = auto;
         node.bump_due = world.nine;
         node.crashed = false;
@@ -206,7 +210,7 @@ impl Cluster {
                 link.disk = DiskState::Outdated;
             }
         }
-        if node.options.fencing {
+        if node.options.fencing || node.options.guard {
             // The handler is asked, and then it is done whatever it says.
             let doubtful = |link: &&mut Link| !link.is_up() && link.disk == DiskState::DUnknown;
             node.links.iter_mut().filter(doubtful).for_each(|link| link.disk = DiskState::Outdated);

@@ -78,6 +78,7 @@ impl<'a> Wanted<'a> {
             same: conf.same.clone(),
             nobody: conf.hosts.iter().any(|host| host.name == NOBODY),
             fencing: conf.fencing && !nine,
+            guard: conf.guard,
         };
         let no_peer = !nine && peers.is_empty();
         let more = mine.more.iter().map(|(nr, (_, disk))| (*nr, disk.as_deref().and_then(backing))).collect();
@@ -328,7 +329,7 @@ impl Cluster {
     fn outdated_by(&self, at: BoxId, peer: BoxId, world: &World) -> Option<(BoxId, BoxId)> {
         let (one, other) = (self.nodes.get(&at)?, self.nodes.get(&peer)?);
         let outdates = if world.nine { one.options.majority } else { one.options.fencing };
-        if !outdates || !self.live(at, peer, world) {
+        if !outdates && !one.options.guard || !self.live(at, peer, world) {
             return None;
         }
         match (one.role == Role::Primary, other.role == Role::Primary) {
@@ -415,6 +416,7 @@ fn new_node(wanted: &Wanted<'_>) -> Node {
         told_kib: 0,
         quorum: false,
         restore_quorum: false,
+        unconfirmed: false,
         members: 1 << wanted.me.node_id,
         bump_due: false,
         exposed: 0,

@@ -114,6 +114,8 @@ pub(super) struct Options {
     pub(super) nobody: bool,
     /// 8.4: `fencing resource-and-stonith`.
     pub(super) fencing: bool,
+    /// `fencing resource-only`, with the handler `holdfast guard`, which answers at once.
+    pub(super) guard: bool,
 }
 
 /// `fence-peer` runs.
@@ -185,6 +187,8 @@ pub(super) struct Node {
     pub(super) quorum: bool,
     /// It was alone when it went, with quorum: it has it again until a peer is met.
     pub(super) restore_quorum: bool,
+    /// 9: it was attached with the guard, and has met no copy since.
+    pub(super) unconfirmed: bool,
     /// Node ids in reach, as bits.
     pub(super) members: u32,
     /// A new generation begins with the next write.

@@ -49,7 +49,11 @@ impl Node {
     /// drbd_nl.c).
     pub(super) fn is_believed(&self, world: &World) -> bool {
         let alone = self.links.iter().all(|link| !link.is_up());
-        !world.nine && !self.options.fencing && self.disk == DiskState::Consistent && alone
+        !world.nine
+            && !self.options.fencing
+            && !self.options.guard
+            && self.disk == DiskState::Consistent
+            && alone
     }
 
     /// `primary` asks the handler before.

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_model::{
-    drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
+    drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers, guard},
     intent::VerifyRange,
     step::{
         NewSize, SeedHow, StepClass, StepError,
@@ -235,6 +235,10 @@ impl Kernels {
         let index = self.needed(at, resource)?;
         let node = self.clusters.get(index).and_then(|cluster| cluster.nodes.get(&at));
         let mine = node.map(|node| node.disk).unwrap_or_default();
+        if how == SeedHow::Survivor {
+            let is_closed = self.look(at, resource).is_some_and(|found| guard::is_closed(&found.as_one()));
+            return if is_closed { self.outdate_peer(index, at, resource) } else { Ok(()) };
+        }
         if mine == DiskState::UpToDate {
             return Ok(());
         }
@@ -270,7 +274,9 @@ impl Kernels {
                 let answer = self.with(index, |cluster, world| cluster.clear_bitmap(at, world));
                 done("drbdadm new-current-uuid --clear-bitmap", resource, answer.unwrap_or(Ok(())))
             }
-            SeedHow::Force | SeedHow::Only | SeedHow::Outdated => self.force_up_to_date(index, at, resource),
+            SeedHow::Force | SeedHow::Only | SeedHow::Outdated | SeedHow::Survivor => {
+                self.force_up_to_date(index, at, resource)
+            }
         }
     }
 
@@ -282,6 +288,32 @@ impl Kernels {
             Err(error) if error.class == StepClass::Busy => Ok(()),
             result => result,
         }
+    }
+
+    fn outdate_peer(&mut self, index: usize, at: BoxId, resource: &str) -> Result<(), StepError> {
+        let answer = self.with(index, |cluster, world| cluster.promote_survivor(at, world));
+        done("drbdadm primary", resource, answer.unwrap_or(Ok(())))?;
+        self.passes(at, resource);
+        self.demote(at, resource)
+    }
+
+    /// What `holdfast guard --shutdown` does with a resource. A connected peer's events tell of the end of the link.
+    pub fn leave(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+        let (index, found) =
+            (self.needed(at, resource)?, self.look(at, resource).unwrap_or_default().as_one());
+        self.demote(at, resource)?;
+        let peers = self.clusters.get(index).map(|cluster| cluster.live_peers(at, &self.world));
+        for peer in peers.into_iter().flatten() {
+            let Some(mut seen) = self.look(peer, resource) else { continue };
+            self.passes(peer, resource);
+            seen.peers.values_mut().for_each(|link| link.connection = ConnectionState::TearDown);
+            self.passing.push((peer, seen));
+        }
+        if guard::has_only_disk(&found) {
+            self.with(index, |cluster, world| cluster.stand_alone(at, world));
+            self.outdate_peer(index, at, resource)?;
+        }
+        self.down(at, resource, found.device().map_or(0, |device| device.minor))
     }
 
     /// The role changes of `edge/drbd/format.rs`. The model's data have no file systems.

@@ -116,6 +116,7 @@ impl Cluster {
         }
         node.restore_quorum &= !was_up;
         if ends {
+            node.guard_primary();
             self.fence(at, was_up, world);
         }
         if had_data && primary {
@@ -431,8 +432,9 @@ impl Cluster {
             node.disk = super::settle::disk_from_md(world.disks.md(node.backing));
             // With fencing the peer may have newer data, unless it is known to be older.
             let older = node.links.iter().any(|link| link.disk == DiskState::Outdated);
-            if node.options.fencing && node.disk == DiskState::UpToDate && !older {
+            if (node.options.fencing || node.options.guard) && node.disk == DiskState::UpToDate && !older {
                 node.disk = DiskState::Consistent;
+                node.unconfirmed = world.nine;
             }
             any = true;
         }

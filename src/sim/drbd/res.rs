@@ -45,6 +45,8 @@ pub(super) struct Conf {
     pub(super) ping_timeout_ms: u64,
     /// `fencing resource-and-stonith`
     pub(super) fencing: bool,
+    /// `fencing resource-only`
+    pub(super) guard: bool,
     pub(super) hosts: Vec<Host>,
     /// `size` of each volume that has one.
     pub(super) pins: BTreeMap<u16, Size>,
@@ -125,7 +127,9 @@ const OPTIONS_9: [&str; 6] = [
     "on-no-data-accessible",
     "on-suspended-primary-outdated",
 ];
-const NET: [&str; 10] = [
+/// `fencing` is a word of `net` with 9 only.
+const NET: [&str; 11] = [
+    "fencing",
     "csums-alg",
     "protocol",
     "cram-hmac-alg",
@@ -179,6 +183,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
         ping_int_s: 10,
         ping_timeout_ms: 500,
         fencing: false,
+        guard: res_file::ResFile(text).is_guarded(),
         hosts: Vec::new(),
         pins: res_file::pins(text),
         connections: Vec::new(),
@@ -190,7 +195,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
                 options(&mut conf, section);
             }
             "net" => {
-                only(section, &NET)?;
+                only(section, if nine { &NET } else { &NET[1..] })?;
                 net(&mut conf, section);
             }
             "disk" => {

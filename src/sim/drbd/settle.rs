@@ -111,6 +111,7 @@ impl Cluster {
     /// 9: next to a Primary that works on another generation and has no disk to compare with, nobody is
     /// UpToDate.
     fn doubt(&mut self, world: &World) -> bool {
+        self.nodes.values_mut().for_each(Node::confirm);
         let mut found = Vec::new();
         for (&at, node) in self.nodes.iter().filter(|(_, n)| world.nine && n.disk >= DiskState::Consistent) {
             let current = node.md(&world.disks).map(|md| md.current);
@@ -120,7 +121,7 @@ impl Cluster {
                     diskless && peer.exposed != 0 && current != Some(peer.exposed)
                 })
             };
-            let doubtful = self.live_peers(at, world).iter().any(stranger);
+            let doubtful = node.unconfirmed || self.live_peers(at, world).iter().any(stranger);
             let disk = if doubtful { DiskState::Consistent } else { DiskState::UpToDate };
             if node.disk != disk {
                 found.push((at, disk));

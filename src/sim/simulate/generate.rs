@@ -290,6 +290,7 @@ fn fault(world: &World, rng: &mut Rng) -> Option<Command> {
     Some(match rng.below(100) {
         0..12 => Command::Crash(at),
         12..16 => Command::Stop(at),
+        16..22 if assignments(&world.check.durable).any(|a| a.is_guarded()) => Command::ShutDown(at),
         16..32 => Command::PowerOff(at),
         32..44 if at != other => Command::Cut(at, other),
         32..44 => return None,

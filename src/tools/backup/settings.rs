@@ -29,10 +29,11 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 38] = [
+const SETTINGS: [&str; 39] = [
     "name",
     "heal-after",
     "trash-keep",
+    "fencing",
     "snapshot-pause",
     "operators",
     "properties",
@@ -155,6 +156,7 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         "wipe" if value == "freed" => Vec::new(),
         // Older versions refuse a backup with this line, so the usual size has none.
         "sector-size" if ["auto", "512"].contains(&value) => Vec::new(),
+        "fencing" => only("external"),
         "serve-on" => only("none"),
         "two-primaries" => only("always"),
         // Together they may be longer than one write.

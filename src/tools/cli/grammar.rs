@@ -250,7 +250,8 @@ pub(super) enum Command {
     },
     /// Continue the volumes that wait for a dead box
     ///
-    /// The box must be off. The command lists the volumes and what may be lost, and asks for confirmation.
+    /// The box must be off. The command lists the volumes and what may be lost, and asks for confirmation. Of two boxes,
+    /// run it on the survivor, which needs no leader.
     #[command(after_help = examples!("holdfast continue-without box3", "holdfast continue-without box3 --yes"))]
     ContinueWithout {
         /// The dead box
@@ -396,6 +397,13 @@ pub(super) enum Internal {
     FencePeer {
         #[arg(long, value_name = "PATH", default_value = SOCKET)]
         socket: PathBuf,
+    },
+    /// For DRBD, with two boxes: exit with 4 if $DRBD_RESOURCE may continue without its peer, else with 1
+    #[command(hide = true)]
+    Guard {
+        /// For systemd: if the box is shutting down, take its unused volumes down, so that the other box can open them
+        #[arg(long)]
+        shutdown: bool,
     },
     /// For `make install`: write man pages and completion below a directory like /usr/share
     #[command(hide = true)]

@@ -13,7 +13,7 @@ use holdfast_daemon::{
 };
 use holdfast_edge::{drbd::Drbd, peer, random, run::Programs};
 use holdfast_model::{
-    intent::{Assignment, Change, Cluster, Intent, Member, Record, Stamp},
+    intent::{Assignment, Change, Cluster, FencedBy, Intent, Member, Record, Stamp},
     report::{Known, Source},
     storage::lv,
     values::names::{BoxName, ClusterName},
@@ -47,7 +47,7 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     }
     let name = ClusterName::new(name)?;
     let identity = Identity::new(me.clone(), &peer::Identity::generate()?);
-    let cluster = Cluster::new(
+    let mut cluster = Cluster::new(
         random::key()?.chars().take(16).collect(),
         name.into(),
         random::key()?,
@@ -55,6 +55,10 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
         me.clone(),
     );
     let mut intent = Intent::from_records(found.records);
+    // The files do not tell `external` from `none`, and health asks for a choice.
+    if intent.members.len() == 2 && !intent.assignments.values().any(Assignment::is_guarded) {
+        cluster.fencing = FencedBy::None;
+    }
     let second = intent.members.get(&me).and_then(|known| known.second);
     let member =
         Member { second, uses: found.uses, ..Member::new(me, identity.first.public_key.clone(), address) };

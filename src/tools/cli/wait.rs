@@ -110,7 +110,7 @@ fn ready_for_guests(tree: Tree<'_>, deadline: impl Fn() -> Option<Instant>, outl
 }
 
 /// systemd is about to end everything; false where it cannot say.
-fn goes_down() -> bool {
+pub(super) fn goes_down() -> bool {
     let state =
         Cmd::new("/usr/bin/systemctl", SYSTEMD_WITHIN).args(["show", "--property=SystemState", "--value"]);
     run::run(&state).is_ok_and(|output| output.stdout.trim_end() == "stopping")

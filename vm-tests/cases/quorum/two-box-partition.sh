@@ -1,10 +1,11 @@
 #!/bin/bash
-# Two boxes have no majority, and their link is cut. DRBD 8.4: a role that waits for an unmount is not taken. DRBD 9: a volume is
+# Two boxes rely on external fencing that fails, and their link is cut. DRBD 8.4: a role that waits for an unmount is not taken. DRBD 9: a volume is
 # removed, and what was written on the other side is in the trash.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
 need_cluster 2
 
+must box 1 "echo external >/cluster/fencing"
 make_volume 1 db "size=64M replicas=2"
 expect_eq leader "$(box 1 cat /cluster/leader)" box1
 
@@ -48,4 +49,5 @@ else
     remove_volume 1 old
 fi
 remove_volume 1 db
+must box 1 "echo internal >/cluster/fencing"
 healthy 240

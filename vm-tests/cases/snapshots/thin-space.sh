@@ -5,10 +5,11 @@
 . "$(dirname "$0")/../../lib/thin.sh"
 need_cluster 3
 new_pool fast thin
-# The smallest disk that a pool accepts, half taken, so that it fills quickly: the thin pool gets 88M.
+# The smallest disk that a pool accepts, half taken, so that it fills quickly: the thin pool gets 88M. What is taken makes up
+# for the reserves, so that the pools are equal.
 for number in 2 3; do
     plug_into fast $number 256M
-    must box $number "lvcreate -an -Zn -L 120M -n taken holdfast-fast"
+    must box $number "lvcreate -an -Zn -L $((124 - 4 * number))M -n taken holdfast-fast"
 done
 
 # fill VOLUME FROM COUNT: box3 writes these MiB.

@@ -77,7 +77,8 @@ pub(super) fn join(
     }
     rename::check_no_alias(intent, name)?;
     let new = Member::new(name.clone(), newcomer.public_key.clone(), newcomer.address);
-    let mut member = intent.members.get(name).cloned().unwrap_or(new);
+    let mut member =
+        intent.members.get(name).cloned().unwrap_or(Member { rank: Some(intent.free_rank()), ..new });
     (member.public_key, member.address) = (newcomer.public_key.clone(), newcomer.address);
     (member.token, member.level) = (Some(shown.to_owned()), newcomer.level);
     member.second = member.second.filter(|second| *second != newcomer.address);

@@ -153,7 +153,7 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
             Errno::Busy,
             format!("the service runs on {on}, whose holdfast daemon is unreachable; start holdfast there"),
         ),
-        Some(from @ Replica { on, .. }) if !from.is_heard() && !leg.is_guarded() => cannot(
+        Some(from @ Replica { on, .. }) if !from.is_heard() && !leg.needs_majority() => cannot(
             Errno::Busy,
             format!(
                 "the service may still run on {on}; make sure that {on} is off, then write `none` and then \

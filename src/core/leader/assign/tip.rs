@@ -10,6 +10,7 @@ use holdfast_model::{
 
 use crate::{
     leader::{
+        guard,
         place::{Wanted, are_near, misplaced},
         replicas::tie_breakers,
         sectors, snapshots,
@@ -52,6 +53,11 @@ impl Tip {
             Change::Put(Record::Volume(volume)) => drop(self.open.insert(volume.name.clone())),
             Change::Put(Record::Assignment(a)) => self.reopen_volume(&a.id),
             Change::Put(Record::Member(_) | Record::Pool(_) | Record::Group(_)) => self.reopen_all(),
+            Change::Put(Record::Cluster(new))
+                if self.intent.cluster.as_ref().is_some_and(|old| old.fencing != new.fencing) =>
+            {
+                self.reopen_all()
+            }
             Change::Put(Record::Removal(_) | Record::Disk(_) | Record::Cluster(_) | Record::Staged(_)) => {}
             Change::Put(Record::Trash(_) | Record::Snapshot(_) | Record::Stamp(_) | Record::Done(_)) => {}
             Change::Delete(key) => match key.split_once('/') {
@@ -116,6 +122,7 @@ fn has_settings(intent: &Intent, a: &Assignment, volume: &Volume, drbd: DrbdVers
         && a.options == intent.options_of(volume)
         && a.two_primaries == (volume.two_primaries_always && drbd.is_9())
         && !a.served
+        && !guard::is_to_change(intent, a)
 }
 
 /// No operation on it is in progress, and all its boxes are in service.

@@ -11,7 +11,7 @@ use holdfast_model::{
 
 use crate::{
     leader::{
-        clones, dual_primary, growth,
+        clones, dual_primary, growth, guard,
         new_resource::first_assignment,
         passed::{no_place, reasons, remedies},
         place::Wanted,
@@ -65,6 +65,7 @@ pub fn assign_volume(
     };
 
     replicas::check_silence(world, &mut a, wanted.clients);
+    guard::review(world, &mut a);
     sectors::settle(world, &mut a, volume);
     end_check(world, &mut a);
     verify::repair_unverified(world, &mut a, drbd);

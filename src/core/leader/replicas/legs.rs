@@ -71,8 +71,9 @@ pub fn take_leg(a: &mut Assignment, on: &BoxName) -> Option<Removal> {
     a.left_out.retain(|_, id| *id != leg.node_id);
     a.lives = a.lives.max(leg.life);
 
-    // 8.4: before votes have begun, a kernel with fencing would stay frozen when this leg goes down.
-    if a.fencing == Fencing::Requested {
+    // 8.4: before votes have begun, a kernel with fencing would stay frozen when this leg goes down. A guard would
+    // wait for it.
+    if !a.is_fenced() {
         a.fencing = Fencing::Off;
     }
     move_seed(a, on);

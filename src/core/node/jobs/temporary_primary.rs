@@ -26,12 +26,17 @@ pub(in crate::node) struct TemporaryPrimaries {
     /// By resource.
     own: BTreeMap<String, Moment>,
     /// Resources that are being made Primary for somebody.
-    pub(in crate::node) asked: BTreeSet<String>,
+    asked: BTreeSet<String>,
     /// Resources whose demotion has begun, until it fails or DRBD reports it.
     pub(in crate::node) demoting: BTreeSet<String>,
 }
 
 impl TemporaryPrimaries {
+    /// The resources that are being promoted, for somebody or for a moment.
+    pub(in crate::node) fn promoting(&self) -> BTreeSet<String> {
+        self.asked.iter().chain(self.own.keys()).cloned().collect()
+    }
+
     /// This job starts; `is_primary`: somebody uses the resource already.
     pub(in crate::node) fn begin(&mut self, job: &Job, is_primary: impl Fn(&str) -> bool) {
         for step in &job.steps {
@@ -90,7 +95,10 @@ impl TemporaryPrimaries {
 }
 
 fn promoted(step: &Step) -> Option<&str> {
-    let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only | SeedHow::Outdated }
+    let (Step::Seed {
+        resource,
+        how: SeedHow::Force | SeedHow::Only | SeedHow::Outdated | SeedHow::Survivor,
+    }
     | Step::Format { resource, .. }
     | Step::Resize { resource, .. }
     | Step::InvalidateRemote { resource, .. }) = step

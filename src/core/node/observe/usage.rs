@@ -13,7 +13,8 @@ const PAUSE_MS: u64 = 2_000;
 const BYTES_PER_MS: u64 = 4 << 20;
 
 impl Node {
-    /// The trash has to go before a pool is full, and the copies in a full one wait for space.
+    /// The trash has to go before a pool is full, and the copies in a full one wait for space. Whether those that are still attached
+    /// leave depends on the usage of the other boxes.
     pub(in crate::node) fn look_at_usage(&mut self) {
         let (checked_ms, looked_ms) = self.looks.usage_ms;
         if self.now_ms < checked_ms + PAUSE_MS {
@@ -27,8 +28,15 @@ impl Node {
                 && self.world().kept(vg) > 0
                 && self.mine().drbd.known().is_some_and(|all| all.values().any(is_written))
         };
+        let is_full = |vg: &Vg| vg.thin.is_some_and(|thin| thin.full);
+        let is_full_anywhere = |pool| {
+            let reports = self.alive.iter().filter_map(|on| Some(&**self.reports.get(on)?));
+            reports
+                .chain([self.mine()])
+                .any(|report| report.vgs.known().and_then(|all| all.get(pool)).is_some_and(is_full))
+        };
         let mut vgs = self.mine().vgs.known().into_iter().flatten();
-        let is_due = vgs.any(|(_, vg)| vg.thin.is_some_and(|thin| thin.full || may_fill(vg)));
+        let is_due = vgs.any(|(pool, vg)| vg.thin.is_some() && (is_full_anywhere(pool) || may_fill(vg)));
         self.looks.usage_ms = (self.now_ms, if is_due { self.now_ms } else { looked_ms });
         self.out.extend(is_due.then_some(Output::Observe(Source::Vgs, 0)));
     }

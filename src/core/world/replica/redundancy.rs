@@ -8,7 +8,9 @@ impl Replica<'_> {
     /// Another usable copy is known to have all its data. If this one is attached and may be current, DRBD has to have compared
     /// the two.
     pub fn is_redundant(&self) -> bool {
-        let is_source = |it: &Replica<'_>| it.on != self.on && it.is_usable() && !it.is_on_lost_disk();
+        let is_source = |it: &Replica<'_>| {
+            it.on != self.on && it.is_usable() && !it.is_on_lost_disk() && it.awaited_peer().is_none()
+        };
         let mut others = Self::copies(&self.world, self.a).filter(is_source).peekable();
         if others.peek().is_none() {
             return false;

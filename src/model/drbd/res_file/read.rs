@@ -17,6 +17,7 @@ use crate::{
         numbers::{DEVICES_MAX, META_NAME},
         options::Options,
     },
+    intent::Fencing,
     refusal::quote,
     storage::lv,
     values::{
@@ -62,8 +63,8 @@ pub struct Content {
     pub pins: BTreeMap<u16, Size>,
     /// The same in all sections.
     pub port: u16,
-    /// It asks for fencing.
-    pub asks: bool,
+    /// The fencing that it asks for. Never [`Fencing::Voted`].
+    pub fencing: Fencing,
     /// It forces 4096-byte sectors.
     pub forced_blocks: bool,
     /// What was set by hand.
@@ -226,7 +227,11 @@ impl ResFile<'_> {
                 more,
                 pins: pins(text),
                 port: 0,
-                asks: self.asks(),
+                fencing: match (self.asks(), self.is_guarded()) {
+                    (true, _) => Fencing::Requested,
+                    (false, true) => Fencing::Guarded,
+                    (false, false) => Fencing::Off,
+                },
                 forced_blocks: text.contains(BLOCK_SIZE),
                 options,
                 tuned,

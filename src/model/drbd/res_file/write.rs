@@ -6,8 +6,8 @@
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
 use super::{
-    BLOCK_SIZE, FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT,
-    STRICT, TWO_PRIMARIES, pins,
+    BLOCK_SIZE, FENCE_HANDLER, FENCING, GUARD, GUARD_HANDLER, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS,
+    PING_OFTEN, PING_TIMEOUT, STRICT, TWO_PRIMARIES, pins,
 };
 use crate::{
     drbd::{DrbdVersion, minor_of, options::Section, versions::INHERITED_QUORUM},
@@ -76,11 +76,11 @@ pub fn render_without(
     if drbd.is_9() {
         options_9(&mut text, a, &hosts, drbd);
     }
-    net(&mut text, a, drbd);
-    let fencing = fences(a, members, drbd);
-    disk(&mut text, a, drbd, fencing);
-    if fencing {
-        handlers(&mut text);
+    let (fencing, is_guarded) = (fences(a, members, drbd), a.is_guarded() && hosts.len() == 2);
+    net(&mut text, a, drbd, is_guarded);
+    disk(&mut text, a, drbd, fencing, is_guarded);
+    if fencing || is_guarded {
+        handlers(&mut text, if fencing { FENCE_HANDLER } else { GUARD_HANDLER });
     }
     for host in &hosts {
         on(&mut text, a, host, drbd);
@@ -182,7 +182,7 @@ fn chosen(text: &mut String, a: &Assignment, drbd: DrbdVersion, section: Section
     }
 }
 
-fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
+fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion, is_guarded: bool) {
     line!(text, "    net {{");
     // A resync on 8.4 requests half of max-buffers pages ten times a second (drbd_rs_number_requests): 40 MiB/s by
     // default, 156 MiB/s with this. DRBD 9 requests more as soon as they have arrived.
@@ -198,6 +198,9 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
         // 8.4's tools take the word too, but its kernel acts on no policy that it does not know and so
         // becomes a target of a sync while it is Primary: there the default (disconnect) has to stay.
         line!(text, "        rr-conflict retry-connect;");
+    }
+    if is_guarded && drbd.is_9() {
+        guard(text);
     }
     if a.two_primaries {
         line!(text, "        {TWO_PRIMARIES}");
@@ -238,7 +241,7 @@ fn can_strand_client(a: &Assignment) -> bool {
 /// starves a resync under load. With c-fill-target's, 50 KiB in flight, 8.4 takes 2.5 times as long as with 1
 /// MiB; 1.4 times while it is written, and those writes take a tenth less. 9 is no faster with more. (One run
 /// each, of 64 MiB, in emulated boxes.)
-fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool) {
+fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool, is_guarded: bool) {
     line!(text, "    disk {{");
     line!(text, "        on-io-error detach;");
     if a.forced_blocks {
@@ -246,6 +249,9 @@ fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool) {
     }
     if fencing {
         ask_first(text);
+    }
+    if is_guarded && !drbd.is_9() {
+        guard(text);
     }
     let rates = [("c-max-rate", "1G"), ("c-min-rate", "4M"), ("c-fill-target", "1M")];
     let rates = if drbd.is_9() { &rates[..2] } else { &rates };
@@ -257,7 +263,7 @@ fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool) {
 pub fn crc_before_fencing(text: &str) -> Option<u32> {
     let (mut option, mut handler) = (String::new(), String::new());
     ask_first(&mut option);
-    handlers(&mut handler);
+    handlers(&mut handler, FENCE_HANDLER);
     text.contains(&option).then(|| pins::crc(&text.replace(&option, "").replace(&handler, "")))
 }
 
@@ -266,9 +272,17 @@ fn ask_first(text: &mut String) {
     line!(text, "        {FENCING}");
 }
 
-fn handlers(text: &mut String) {
+fn guard(text: &mut String) {
+    line!(
+        text,
+        "        # Without the other replica this one is promoted only if that is known to be older."
+    );
+    line!(text, "        {GUARD}");
+}
+
+fn handlers(text: &mut String, fence_peer: &str) {
     line!(text, "    handlers {{");
-    line!(text, "        fence-peer \"{FENCE_HANDLER}\";");
+    line!(text, "        fence-peer \"{fence_peer}\";");
     line!(text, "    }}");
 }
 
