@@ -193,6 +193,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
             *now = now.with(changes);
         }
         Wish::SetToken(None)
+        | Wish::ContinueWithout(_)
         | Wish::Use(..)
         | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..) | SnapWish::Make(..)) => {}
         other => panic!("no write asks for {other:?}"),
@@ -219,6 +220,7 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
             | Wish::AdoptGroup(..)
             | Wish::Use(..)
             | Wish::SetToken(None)
+            | Wish::ContinueWithout(_)
             | Wish::Check(..)
     );
     // These read all, and a write names only a part.

@@ -163,8 +163,9 @@ fn a_thin_pool_reports_only_what_can_be_allocated() {
     let free = |lab: &mut Lab| {
         let pools = lab.ok("GET /v1/view/storage-pools?storage_pools=thin");
         let group = lab.ok("POST RG/g/query-size-info");
-        assert_eq!(pools[0]["free_capacity"], group["space_info"]["available_size_in_kib"]);
-        pools[0]["free_capacity"].as_u64().unwrap()
+        // The second box has the larger reserve.
+        assert_eq!(pools[1]["free_capacity"], group["space_info"]["available_size_in_kib"]);
+        pools[1]["free_capacity"].as_u64().unwrap()
     };
     let spawn =
         |name, kib| format!("POST RG/g/spawn {{'resource_definition_name':'{name}','volume_sizes':[{kib}]}}");

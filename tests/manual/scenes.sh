@@ -173,7 +173,7 @@ scene_dead_box() {
         model 'use db box1' 'put db box1'
         on box2
         model 'power-off box1' 'run 30s'
-        [ "$boxes" = 3 ] || holdfast takeover --yes=box2
+        [ "$boxes" = 3 ] || { holdfast continue-without box1 --yes && holdfast takeover --yes=box2; }
         ONLY=$((drbd == 8 ? 1 : 2)),2 block recovery#a-box-dies/1
         model 'use db box2' 'get db box2'
         ends_with volumes/db/used-by box2
@@ -209,7 +209,7 @@ scene_split_brain() {
     volume db place=box1,box2
     echo primary >volumes/db/on/box2/role
     model quiet 'use db box2' 'cut box1 box2' 'run 10s' 'put db box2' 'power-off box2' 'run 10s'
-    echo secondary >volumes/db/on/box2/role
+    holdfast continue-without box2 --yes
     holdfast wait --primary db
     model 'use db box1' 'put db box1' 'unuse db box1' 'power-on box2' 'run 5s' mend 'run 20s'
     grep 'split brain' health
@@ -429,6 +429,7 @@ scene_service_on_two_boxes() {
     echo box2 >preferred-leader
     on box2
     model quiet 'power-off box1' 'run 30s'
+    holdfast continue-without box1 --yes
     block services#two-boxes/1
     ends_with volumes/db/serving 'running on box2'
 }

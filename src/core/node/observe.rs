@@ -200,9 +200,9 @@ impl Node {
 
     fn vgs(&mut self, mut vgs: Known<Shared<PoolName, Vg>>) -> bool {
         if let Known::Known(vgs) = &mut vgs {
-            for vg in vgs.values_mut() {
+            for (pool, vg) in vgs.iter_mut() {
                 vg.miss_as_one();
-                vg.rank = if vg.thin.is_some() { self.intent.rank(&self.me) } else { 0 };
+                vg.rank = if self.intent.is_thin(pool) { self.intent.rank(&self.me) } else { 0 };
             }
         }
         let changed = self.mine().vgs != vgs;

@@ -94,7 +94,7 @@ fn a_refused_line_leaves_nothing_of_the_others() {
 
 /// A value for each writable file that the leader grants. `db` has copies, and `new` has none.
 const FIRST_LINES: &str = "\
-    name other; preferred-leader box2; heal-after 2h; trash-keep 2h; snapshot-pause 9s; snapshot-together both db; \
+    name other; preferred-leader box2; heal-after 2h; trash-keep 2h; fencing external; snapshot-pause 9s; snapshot-together both db; \
     operators staff; addresses box3=192.0.2.33; token new; properties a=1; credentials a=1; \
     volumes/db/size 128M; volumes/db/replicas 1; volumes/db/place box1 box3; volumes/new/pool spare; volumes/db/group one; \
     volumes/new/spread rack; volumes/new/peers 9; volumes/db/spec replicas=1; volumes/new/sector-size 4096; \
@@ -143,8 +143,8 @@ fn no_file_keeps_anything_of_a_refused_value() {
     let lab = furnished();
     let first_lines = Vec::from_iter(FIRST_LINES.split("; ").map(|it| it.split_once(' ').unwrap()));
     let writable = lab.good("cd box2; find * -type f -perm -200");
-    // The first is for a cluster without a leader, where nothing can be staged. DRBD 9 refuses the second.
-    let left_out = ["takeover", "volumes/*/on/*/role"].map(str::to_owned);
+    // The first two are for a cluster without a leader, where nothing can be staged. DRBD 9 refuses the third.
+    let left_out = ["takeover", "continue-without", "volumes/*/on/*/role"].map(str::to_owned);
     let covered = BTreeSet::from_iter(first_lines.iter().map(|(path, _)| kind_of(path)).chain(left_out));
     assert_eq!(BTreeSet::from_iter(writable.lines().map(kind_of)), covered);
 

@@ -60,8 +60,9 @@ must "$LAB" cut box1 box2
 must "$LAB" power-on box1
 until_box 1 120 "grep -x box1 /cluster/leader"
 is_closed 1
-[ "$GENERATION" = 9 ] || must box 1 "echo secondary >$V/db/on/box1/role && echo primary >$V/db/on/box2/role"
 must "$LAB" mend
+until_box 1 120 "grep -x box2 $V/db/used-by"
+[ "$GENERATION" = 9 ] || must box 1 "echo secondary >$V/db/on/box1/role && echo primary >$V/db/on/box2/role"
 healthy 240
 received_kib=$(box 1 "drbdsetup status db --statistics | grep -o 'received:[0-9]*' | cut -d : -f 2")
 say "box1 received $received_kib KiB"
