@@ -401,7 +401,7 @@ fn cluster(random: &mut Random) -> Cluster {
         snapshot_pause_s: maybe(random, Random::number),
         operators: None,
         heal_after_s: maybe(random, |random| random.any() >> random.below(64)),
-        fencing: FencedBy::ALL[random.below(3) as usize],
+        fencing: FencedBy::ALL[random.below(3)],
         trash_keep_s: random.any() >> random.below(64),
         properties: properties(random),
         credentials: properties(random),

@@ -59,7 +59,7 @@ fn a_failover_before_the_majority_has_reported_loses_writes() {
 fn a_failover_without_a_third_vote_serves_twice() {
     let partition = || {
         let mut session = served_on_box2(2, 1);
-        run(&mut session, &["cut box1 box2", "run 60s"]);
+        run(&mut session, &["write fencing external", "quiet", "cut box1 box2", "run 60s"]);
         session.world.check.broken.map(|broken| broken.invariant)
     };
     assert_eq!(partition(), None);
