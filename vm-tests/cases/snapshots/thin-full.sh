@@ -1,6 +1,7 @@
 #!/bin/bash
 # Parallel writers fill equal thin pools, once from each box. No acknowledged write is lost, and the volumes recover by themselves.
-# FULL=shared uses thin pools of another program, FULL=metadata fills the metadata, and FULL=zfs zpools: these have no reserves.
+# FULL=shared uses thin pools of another program, FULL=metadata fills the metadata, and FULL=zfs zpools: these have no reserves,
+# and can lose a write.
 # deadline: 1800
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
@@ -47,10 +48,10 @@ has_blocks() {
         done; [ -z \"\$lost\" ]"
 }
 
-# crowd_metadata N: the pool on box N can map about 80M more, and its group has no free extent.
+# crowd_metadata N: the pool on box N has a few metadata blocks left, and its group has no free extent.
 crowd_metadata() {
-    must box "$1" "lvcreate -an -Zn -l 100%FREE -n rest holdfast-fast; pool=holdfast--fast-holdfast--thin-tpool id=100000
-        while read -r _ _ _ _ blocks _ < <(dmsetup status \$pool); free=\$((\${blocks#*/} - \${blocks%/*})); [ \$free -gt 20 ]; do
+    must box "$1" "lvcreate -an -Zn -l 100%FREE -n rest holdfast-fast 2>/dev/null; pool=holdfast--fast-holdfast--thin-tpool id=100000
+        while read -r _ _ _ _ blocks _ < <(dmsetup status \$pool); free=\$((\${blocks#*/} - \${blocks%/*})); [ \$free -gt 8 ]; do
             for ((n = free / 3; n > 0; n--)); do dmsetup message \$pool 0 \"create_thin \$((id++))\" || exit 1; done
         done"
 }
@@ -62,16 +63,18 @@ for writer in ${WRITERS:-1 2}; do
     make_volume 1 ballast "size=96M pool=fast"
     make_volume 1 db "size=512M pool=fast"
     promote 1 ballast
-    must box 1 "tr '\\0' x </dev/zero | dd of=$V/ballast/device bs=4M count=24 iflag=fullblock oflag=direct status=none"
+    must box 1 "head -c 4M /dev/urandom >/run/block; for _ in {1..24}; do cat /run/block; done |
+        dd of=$V/ballast/device bs=4M iflag=fullblock oflag=direct status=none"
     demote 1 ballast
     [ "$FULL" != metadata ] || for number in 1 2; do crowd_metadata $number; done
     promote "$writer" db
     flood "$writer"
     for number in 1 2; do box $number "dmesg | grep -E 'switching pool|disk\( UpToDate -> Failed' | tail -n 3"; done
+    [ "$FULL" != metadata ] || for number in 1 2; do must box $number "dmesg | grep 'switching pool to read-only'"; done
 
     say "the unused volume keeps one copy attached, so that its next write cannot fail on both"
     until_box 1 60 "grep 'box1: pool fast is full' /cluster/health && grep 'box2: pool fast is full' /cluster/health"
-    until_box 1 60 "grep -x UpToDate $V/idle/on/box1/disk && grep -x Diskless $V/idle/on/box2/disk"
+    until_box 1 60 "sort $V/idle/on/box[12]/disk | xargs | grep -x 'Diskless UpToDate'"
 
     say "with space from a removal or a discard, both volumes recover"
     if [ "$writer$FULL" = 2data ]; then
