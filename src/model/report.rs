@@ -250,7 +250,7 @@ pub struct Vg {
     /// Its thin pool leaves space for a copy of the cluster store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_for_store: bool,
-    /// The [rank](crate::intent::Intent::rank) of its box, if it has a thin pool.
+    /// The [rank](crate::intent::Intent::rank) of its box, if the pool is thin.
     #[serde(default, skip_serializing_if = "crate::drbd::numbers::is_zero")]
     pub rank: u8,
 }

@@ -3,7 +3,7 @@
 //! It grows when room is promised, not when it is written: by as much as its LVs and snapshots could ever
 //! take, as far as the group and its metadata go. So it is full only when it cannot grow, whether a daemon runs or not.
 //!
-//! Equal pools with equal data would fail at the same write, and no copy would be known to have all others. So each box
+//! Equal pools with equal data would fail at the same write, and no copy would be known to be complete. So each box
 //! leaves a different reserve, and one copy fails last.
 
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,8 @@ pub const OVERCOMMIT_PERCENT: u16 = 10_000;
 /// The highest [rank](crate::intent::Intent::rank) of a box.
 pub const LAST_RANK: u8 = 15;
 
-/// The bytes that a group of this size leaves free for each rank of its box. They have to exceed the writes in flight, which
-/// DRBD's activity log limits to 4.8 GiB by default.
+/// The bytes that a group of this size leaves free for each rank of its box. They have to exceed the writes in flight.
+/// DRBD's activity log limits those to 4.8 GiB by default, which a group below about 300 GiB does not cover.
 pub fn rank_bytes(size: Size) -> u64 {
     (size.bytes() / 64).min(8 << 30)
 }
