@@ -134,7 +134,7 @@ bench: setup release
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench
 	[ -z "$(RCLONE)" ] || tests/offsite/run target/release/holdfast bench_restore
-	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/migration bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
+	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/migration bench/move bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
 
 release: build-tools
 	$(CARGO) build --release

@@ -10,6 +10,7 @@ mod exact_names;
 mod growth;
 mod guard;
 pub mod guests;
+pub mod history;
 pub mod last_copy;
 mod live_clones;
 pub mod locality;

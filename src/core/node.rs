@@ -31,6 +31,7 @@ mod stale;
 mod state;
 #[cfg(feature = "mutants")]
 pub mod tamper;
+mod transfers;
 mod votes;
 mod voting;
 
@@ -193,6 +194,7 @@ impl Node {
                 self.with_votes(|votes, cx| votes.vote_kept(cx, seq, durable))
             }
             Input::WrittenDuring(round, resources) => self.note_written(round, resources),
+            Input::Fetching(progress) => self.note_progress(progress),
             Input::JobDone { lane, steps, result } => self.job_done(&lane, &steps, result),
         }
         self.pump();

@@ -21,6 +21,7 @@ pub mod rules;
 mod running;
 mod services;
 mod snapshots;
+mod transfers;
 pub mod waits;
 mod wipe;
 

@@ -16,6 +16,7 @@ mod grouping;
 mod healing;
 mod health;
 mod here;
+mod history;
 mod hung;
 mod initial_sync;
 mod last_copy;

@@ -4,6 +4,7 @@ mod backings;
 pub mod blocker;
 pub mod blocks;
 pub mod differences;
+pub mod history;
 pub mod holds;
 pub mod inactive_replicas;
 pub mod layouts;

@@ -379,6 +379,7 @@ impl Daemon {
                 self.workers.add(job);
                 self.start_jobs();
             }
+            Output::Permits(permits) => self.edges.host.permit(permits),
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
             Output::CheckLinks(resource) => drop(self.edges.link_checks.send(resource)),
             Output::Observe(Source::Vgs, request) => {

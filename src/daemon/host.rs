@@ -4,6 +4,8 @@
 //! command has a deadline, so `apply` returns in bounded time. It is called from one thread per busy volume.
 //! A step whose preconditions no longer hold fails, and the next plan starts from a new observation.
 
+mod transfers;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -17,12 +19,13 @@ use holdfast_edge::{
     lvm::Lvm,
     run::Programs,
     system::{address, mounts},
+    transfer::Transfers,
     zfs::Zfs,
 };
 use holdfast_model::{
     intent::Round,
     report::{Known, Source, Vg, hold::WrittenResources},
-    step::{LvFrom, SnapStep, Step, StepError, Take, errors::refused},
+    step::{LvFrom, SnapStep, Step, StepError, Take, errors::refused, transfer::Permit},
     storage::{
         backing::Form,
         disk::{Disk, PvOf},
@@ -58,6 +61,9 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// See [`Output::Permits`](holdfast_core::node::Output::Permits). Does not block.
+    fn permit(&self, _permits: BTreeSet<Permit>) {}
+
     /// See [`Output::Recount`](holdfast_core::node::Output::Recount). Blocks. Only a real kernel needs it.
     fn have_peers_count(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
         Ok(())
@@ -77,6 +83,7 @@ pub struct RealHost {
     holds: Holds,
     disks: Disks,
     services: Services,
+    transfers: Arc<Transfers>,
 }
 
 impl RealHost {
@@ -87,6 +94,7 @@ impl RealHost {
             zfs: Zfs::new(Arc::clone(&programs)),
             drbd: Drbd::new(Arc::clone(&programs)),
             holds: Holds::new(Arc::clone(&programs)),
+            transfers: Arc::new(Transfers::new(Arc::clone(&programs), drop)),
             disks: Disks::new(programs),
             services: Services::new(files::ROOT, || ()),
         }
@@ -103,6 +111,11 @@ impl RealHost {
     /// The same; `changed` is called when it is time for another look at the services.
     pub fn watching_services(self, changed: impl Fn() + Send + Sync + 'static) -> Self {
         Self { services: Services::new(files::ROOT, changed), ..self }
+    }
+
+    /// The same with transfers that have links.
+    pub fn transferring(self, transfers: Arc<Transfers>) -> Self {
+        Self { transfers, ..self }
     }
 
     /// Lets I/O go on that was held when a daemon before this one was killed.
@@ -167,6 +180,7 @@ impl RealHost {
             SnapStep::Remove(lv) if self.zfs.has(&lv.pool) => self.zfs.remove_snapshot(lv),
             SnapStep::Activate(lv) => self.lvm.activate_snapshot(lv),
             SnapStep::Remove(lv) => self.lvm.remove_snapshot(lv),
+            SnapStep::Transfer(step) => self.transfer(step),
         }
     }
 
@@ -185,6 +199,9 @@ impl RealHost {
             }
             Step::Share { pool, backing: Some(it) } if it.form == Form::Dataset => self.zfs.share(pool, it),
             Step::Share { pool, backing: None } if self.zfs.has(pool) => self.zfs.unshare(pool),
+            Step::CreateLv { lv, volume, size, from: LvFrom::Incoming(name) } if self.zfs.has(&lv.pool) => {
+                self.zfs.adopt_incoming(name, lv, volume, *size)
+            }
             Step::CreateLv { lv, volume, size, from } if self.zfs.has(&lv.pool) => {
                 let of = if let LvFrom::Snapshot(of) = from { Some(of) } else { None };
                 self.zfs.create(lv, volume, *size, of)
@@ -250,6 +267,10 @@ impl Volumes for Drbd {
 }
 
 impl Host for RealHost {
+    fn permit(&self, permits: BTreeSet<Permit>) {
+        self.transfers.permit(permits);
+    }
+
     fn have_peers_count(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
         self.drbd.have_peers_count(resources)
     }
@@ -314,6 +335,7 @@ impl Host for RealHost {
                 LvFrom::Disks(pv) => self.lvm.create(lv, volume, *size, pv.as_deref()),
                 LvFrom::Thin { headroom } => self.lvm.create_thin(lv, volume, *size, *headroom, None),
                 LvFrom::Snapshot(of) => self.lvm.create_thin(lv, volume, *size, Size(0), Some(of)),
+                LvFrom::Incoming(_) => Err(refused(format!("pool {} is not in ZFS", lv.pool))),
             },
             Step::CreateMd { lv, minor, peers } => {
                 self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))

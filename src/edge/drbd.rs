@@ -230,6 +230,21 @@ impl Drbd {
         Ok(())
     }
 
+    /// DRBD 8.4: marks the copy on `device` as Outdated, unless it is Inconsistent.
+    ///
+    /// # Errors
+    /// The minor is attached, or the device has no metadata.
+    pub fn outdate_md(&self, minor: u32, device: &str) -> Result<(), StepError> {
+        /// drbdmeta's exit code for that (`meta_outdate` in drbdmeta.c).
+        const INCONSISTENT: i32 = 5;
+        let deadline = patience::for_bytes(patience::bytes_of(device), self.version(), Peers::USUAL);
+        let args = [&minor.to_string(), "v08", device, "internal", "outdate"];
+        match run(&self.programs.cmd(Tool::Drbdmeta, deadline).args(args)) {
+            Ok(_) | Err(RunError::Failed { code: Some(INCONSISTENT), .. }) => Ok(()),
+            Err(error) => Err(step_error(&error)),
+        }
+    }
+
     /// Brings the kernel to what the file says.
     ///
     /// Then what its metadata keeps about the peers `forget` is given up. Where no disk is attached that

@@ -17,4 +17,5 @@ pub mod stream;
 pub mod system;
 pub mod tags;
 pub mod tail;
+pub mod transfer;
 pub mod zfs;

@@ -15,6 +15,7 @@ mod candidates;
 mod costs;
 mod fresh;
 mod growth;
+mod incoming;
 mod leftovers;
 mod pvs;
 mod replugged;
@@ -459,6 +460,12 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         zpool: false,
         metadata_percent: vg.metadata_percent,
         snapshots: thin::snapshot_facts(vg),
+        incoming: vg
+            .lvs
+            .iter()
+            .filter(|lv| lv.tags.contains(tags::INCOMING))
+            .map(|lv| (lv.name.clone(), Size(lv.size_bytes)))
+            .collect(),
         unwiped,
         shared: None,
         unmapped: BTreeSet::new(),

@@ -12,6 +12,8 @@
 //! elsewhere.
 
 mod channel;
+pub mod connection;
+pub mod dialer;
 mod door;
 mod links;
 mod probe;

@@ -25,7 +25,10 @@ use std::{
     fmt,
     fs::File,
     io::PipeReader,
-    os::unix::process::{CommandExt, ExitStatusExt},
+    os::{
+        fd::OwnedFd,
+        unix::process::{CommandExt, ExitStatusExt},
+    },
     path::{Path, PathBuf},
     process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio},
     sync::Arc,
@@ -132,6 +135,13 @@ impl Cmd {
         let (input, output) =
             child.stdin.take().zip(child.stdout.take()).ok_or(std::io::ErrorKind::BrokenPipe)?;
         Ok((child, input, output))
+    }
+
+    /// The same with a socket as its standard input.
+    pub fn start_on(&self, socket: OwnedFd) -> std::io::Result<(Child, ChildStdout)> {
+        let mut child = self.command().stdin(socket).stderr(Stdio::inherit()).spawn()?;
+        let output = child.stdout.take().ok_or(std::io::ErrorKind::BrokenPipe)?;
+        Ok((child, output))
     }
 
     fn command(&self) -> Command {

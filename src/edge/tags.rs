@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     report::{Lv, Tail},
-    step::{LvRef, StepError, Take, errors::refused},
+    step::{LvRef, SnapRef, StepError, errors::refused},
     values::{names::VolumeId, size::Size},
 };
 
@@ -25,6 +25,8 @@ pub const ROUND: &str = "holdfast.round=";
 pub const TAIL: &str = "holdfast.tail=";
 /// Before the size that counts, in bytes. The rest of the LV is [headroom](holdfast_model::storage::headroom).
 pub const SIZE: &str = "holdfast.size=";
+/// A transfer writes into it. It is neither a copy nor a snapshot.
+pub const INCOMING: &str = "holdfast.incoming";
 const VOLUME: &str = "holdfast.volume=";
 const DEVICE: &str = "holdfast.device=";
 const GENERATION: &str = "holdfast.generation=";
@@ -50,8 +52,8 @@ pub fn of_new(lv: &LvRef, volume: &str) -> Vec<String> {
 }
 
 /// Those of a snapshot. It has none of a copy's, so that nothing takes it for one.
-pub fn of_snapshot(take: &Take) -> [String; 2] {
-    [format!("{ROUND}{}", take.lv.round), format!("{SNAPSHOT}{}", take.called)]
+pub fn of_snapshot(lv: &SnapRef, called: &str) -> [String; 2] {
+    [format!("{ROUND}{}", lv.round), format!("{SNAPSHOT}{called}")]
 }
 
 /// Refuses unless they are this copy's. `what` is its name in the refusal.

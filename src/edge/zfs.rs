@@ -8,6 +8,7 @@
 
 mod changed;
 mod disks;
+mod incoming;
 mod listing;
 mod shared;
 
@@ -203,24 +204,37 @@ impl Zfs {
         if listing.named(&lv.name).is_some() {
             return link(&lv.pool, &lv.name, &find(&listing, lv)?.path);
         }
-        let unique = random::key().map_err(|error| refused(format!("no random numbers: {error}")))?;
-        let path = format!("{}/{}:{unique:.8}", self.root(&lv.pool), lv.name);
         let tags = property(tags::of_new(lv, volume).into_iter().chain([format!("{NAME}{}", lv.name)]));
-        // Partitions in it are the users' business.
-        let options = ["-o", "volmode=dev", "-o", "snapdev=visible", "-o", &tags];
         let bytes = size.bytes().next_multiple_of(EXTENT_BYTES).to_string();
-        let how = match of {
+        let origin = of.map(|of| find_snapshot(&listing, of)).transpose()?;
+        let how: &[&str] = match origin {
             // Reserved, so that a full zpool does not stop the cluster store.
-            None if lv.id == VolumeId::meta() => {
-                [&["create", "-b", "16K", "-V", &bytes], &options[..]].concat()
-            }
+            None if lv.id == VolumeId::meta() => &["create", "-b", "16K", "-V", &bytes],
             // The default block is 8K before ZFS 2.2, and 16K since.
-            None => [&["create", "-s", "-b", "16K", "-V", &bytes], &options[..]].concat(),
-            Some(of) => [&["clone"], &options[..], &[&find_snapshot(&listing, of)?.path]].concat(),
+            None => &["create", "-s", "-b", "16K", "-V", &bytes],
+            Some(_) => &["clone"],
         };
-        self.tell("zfs", &how, &path)?;
+        let path = self.create_zvol(&lv.pool, &lv.name, &tags, how, origin)?;
         drop(turn);
         link(&lv.pool, &lv.name, &path)
+    }
+
+    /// Runs `zfs create` or `zfs clone`, and returns the new dataset.
+    fn create_zvol(
+        &self,
+        pool: &PoolName,
+        name: &str,
+        tags: &str,
+        how: &[&str],
+        origin: Option<&Dataset>,
+    ) -> Result<String, StepError> {
+        let unique = random::key().map_err(|error| refused(format!("no random numbers: {error}")))?;
+        // ZFS allows no `+` in a name.
+        let path = format!("{}/{}:{unique:.8}", self.root(pool), name.replace('+', "."));
+        // Partitions in it are the users' business.
+        let options = ["-o", "volmode=dev", "-o", "snapdev=visible", "-o", tags];
+        let origin = origin.map(|it| it.path.as_str());
+        self.tell("zfs", &[how, &options, origin.as_slice()].concat(), &path).map(|()| path)
     }
 
     /// Gives it its name in /dev. After a boot none has: all that udev is done with get theirs.
@@ -297,6 +311,16 @@ impl Zfs {
         let _turn = self.turn();
         let listing = self.list(&lv.pool)?;
         let Some(found) = find_closed(&listing, lv)? else { return Ok(()) };
+        self.remove_zvol(&lv.pool, &lv.name, found, &listing)
+    }
+
+    fn remove_zvol(
+        &self,
+        pool: &PoolName,
+        name: &str,
+        found: &Dataset,
+        listing: &Listing,
+    ) -> Result<(), StepError> {
         if let Some(last) = listing.last_snapshot(found) {
             self.retag(found, |_| false, [REMOVED.to_owned()])?;
             // It only frees what was written since.
@@ -304,8 +328,8 @@ impl Zfs {
         } else {
             self.tell("zfs", &["destroy"], &found.path)?;
         }
-        drop(fs::remove_file(lv::lv_path(&lv.pool, &lv.name)));
-        self.sweep(&lv.pool).map(drop)
+        drop(fs::remove_file(lv::lv_path(pool, name)));
+        self.sweep(pool).map(drop)
     }
 
     /// Sees that it is of a copy of ours, and has what was written go to the disks: a snapshot waits for that.
@@ -318,7 +342,9 @@ impl Zfs {
     pub fn take_snapshot(&self, take: &Take) -> Result<(), StepError> {
         let of = dataset_of(Path::new(&lv::lv_path(&take.of.pool, &take.of.name)));
         let of = of.ok_or_else(|| gone(&take.of.name))?;
-        let tags = property(tags::of_snapshot(take).into_iter().chain([format!("{NAME}{}", take.lv.name)]));
+        let tags = property(
+            tags::of_snapshot(&take.lv, &take.called).into_iter().chain([format!("{NAME}{}", take.lv.name)]),
+        );
         self.tell("zfs", &["snapshot", "-o", &tags], &format!("{of}@{}", take.lv.round))
     }
 

@@ -15,6 +15,7 @@ pub mod set;
 mod snapshot;
 mod staged;
 mod tally;
+pub mod transfer;
 mod verify;
 mod volume;
 mod weight;

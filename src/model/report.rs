@@ -7,6 +7,7 @@ pub mod hold;
 pub mod missed_writes;
 pub mod mounts;
 pub mod setup;
+pub mod transfer;
 pub mod vouch;
 
 use std::{
@@ -33,7 +34,7 @@ use super::{
         disk::Disk,
         lv,
         lvs::Lvs,
-        thin::{Thin, rank_bytes},
+        thin::{PURGE_BELOW, PURGE_PERCENT, Thin, rank_bytes},
         wipe::Unwiped,
     },
     util::shared::Shared,
@@ -241,6 +242,9 @@ pub struct Vg {
     /// Our snapshots in it, by the names of their LVs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, SnapLv>,
+    /// The sizes of the LVs that transfers write into, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub incoming: BTreeMap<String, Size>,
     /// The free space that may hold old data.
     #[serde(default, skip_serializing_if = "Unwiped::is_default")]
     pub unwiped: Unwiped,
@@ -288,7 +292,9 @@ impl Vg {
 
     /// Whether it has a copy or snapshot of any volume. The cluster store is none.
     pub fn has_volumes(&self) -> bool {
-        self.lvs.len() > self.lvs.of(&VolumeId::meta()).count() || !self.snapshots.is_empty()
+        self.lvs.len() > self.lvs.of(&VolumeId::meta()).count()
+            || !self.snapshots.is_empty()
+            || !self.incoming.is_empty()
     }
 
     /// The total size of the volumes in its thin pool, including other programs'.
@@ -352,9 +358,27 @@ impl Vg {
         self.thin_room().minus(self.thin.unwrap_or_default().used)
     }
 
+    /// From this usage of its thin pool on, the trash is purged. It is not `warn`: changing a warning must not delete data.
+    pub fn purge_limit(&self) -> Size {
+        Size(self.thin_room().bytes() / 100 * PURGE_PERCENT).max(self.thin_room().minus(PURGE_BELOW))
+    }
+
+    /// What can be written into its thin pool while the usage stays below `limit`. It is rounded down to whole hundredths
+    /// of the pool, so that it rarely changes.
+    pub fn room_below(&self, limit: Size) -> Size {
+        let step = (self.thin_room().bytes() / 100).max(1);
+        Size(limit.minus(self.thin.unwrap_or_default().used).bytes().saturating_sub(1) / step * step)
+    }
+
+    /// The space that received snapshots may take: they never cost the trash, nor the volumes their margin.
+    pub fn history_room(&self) -> Size {
+        self.room_below(self.purge_limit())
+    }
+
     /// What its thin pool is to be, with `more` bytes of LVs or snapshots than there are.
     pub fn thin_wanted(&self, more: Size) -> Thin {
         let sizes = self.lvs.iter().map(|lv| lv.size).chain(self.snapshots.values().map(|lv| lv.size));
+        let sizes = sizes.chain(self.incoming.values().copied());
         let promised = sizes.fold(more.bytes(), |sum, size| sum.saturating_add(size.bytes()));
         let promised = Size(promised).max(Thin::DATA_LEAST);
         self.thin.unwrap_or_default().fitted(
@@ -549,6 +573,9 @@ pub struct Report {
     /// DRBD 8.4: those of them during which applications wrote here.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub written: BTreeMap<Round, Written>,
+    /// The transfers that it takes part in, by [`Volume::first_id`](super::intent::Volume::first_id).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub transfers: BTreeMap<VolumeId, transfer::Progress>,
     /// The newest public key that this box made and will not lose. Empty: not told.
     pub key: String,
     /// Of the members' keys ([`Intent::keys_crc`](super::intent::Intent::keys_crc)) as this box will know

@@ -3,6 +3,7 @@
 pub mod errors;
 mod growth;
 mod snapshot;
+pub mod transfer;
 
 use std::{collections::BTreeSet, fmt};
 
@@ -48,6 +49,8 @@ pub enum LvFrom {
     },
     /// It has what this snapshot has: shared with it in a thin pool, else copied.
     Snapshot(SnapRef),
+    /// ZFS: it is the incoming zvol of this name, with the snapshots that a preload has brought.
+    Incoming(String),
 }
 
 /// How the first UpToDate copy comes to be.
@@ -493,6 +496,8 @@ pub enum StepClass {
     Refused,
     /// What it was about is not there.
     Gone,
+    /// A transfer has used up the space that it may take.
+    NoSpace,
     /// The command did not end within its limit and cannot be ended: the box needs a reboot for this volume.
     Wedged,
 }
@@ -528,6 +533,11 @@ impl Step {
             return None;
         };
         Some(resource)
+    }
+
+    /// A step of a transfer.
+    pub fn transfer(step: transfer::TransferStep) -> Self {
+        Self::Snap(SnapStep::Transfer(step))
     }
 
     /// The LV that it is about.
@@ -599,6 +609,7 @@ impl fmt::Display for Step {
                     LvFrom::Disks(pv) => pv.iter().try_for_each(|pv| write!(f, " on {pv}")),
                     LvFrom::Thin { .. } => f.write_str(" in the thin pool"),
                     LvFrom::Snapshot(snapshot) => write!(f, " from snapshot {}", snapshot.name),
+                    LvFrom::Incoming(name) => write!(f, " from the incoming LV {name}"),
                 }
             }
             Step::CreateMd { lv, .. } => write!(f, "create metadata on {}/{}", lv.pool, lv.name),

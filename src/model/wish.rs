@@ -60,6 +60,9 @@ pub struct VolumeChange {
     pub zones: Option<Box<Zones>>,
     /// The boxes in `place` are only where the copies move now.
     pub once: bool,
+    /// It is refused if that move would leave the volume in use with one copy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stays_redundant: bool,
     /// `pool`
     pub pool: Option<Or<PoolName>>,
     /// With `pool`: sets [`Volume::in_place`].
@@ -184,6 +187,8 @@ pub enum SnapWish {
     SetOvercommit(PoolName, u16),
     /// A write into `snapshot-pause`, in seconds.
     SetPause(u64),
+    /// `echo all > snapshots-follow` (true), or `new`.
+    SetAllFollow(bool),
     /// `mkdir .../snapshots/SNAP`
     Make(Whose, SnapshotName),
     /// `rmdir .../snapshots/SNAP`
@@ -306,6 +311,8 @@ pub enum Wish {
     ContinueWithout(BoxName),
     /// `echo drain > nodes/BOX/duty`
     SetDuty(BoxName, Duty),
+    /// `echo drain one-copy=yes > nodes/BOX/duty`
+    DrainWithOneCopy(BoxName),
     /// `echo NAME=VALUE ... > nodes/BOX/labels`
     SetLabels(BoxName, Labels),
     /// `echo BOX > takeover`: where nobody is elected and the leader is gone, that box is to lead. Carried
@@ -365,7 +372,14 @@ pub const KEY_LOST: &str = "lost";
 impl Wish {
     /// The lowest [level](crate::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        let is_new = matches!(self, Self::LoseDisk(..) | Self::Stage(..) | Self::SetFencing(_));
+        let is_new = matches!(
+            self,
+            Self::LoseDisk(..)
+                | Self::Stage(..)
+                | Self::SetFencing(_)
+                | Self::DrainWithOneCopy(_)
+                | Self::Snap(SnapWish::SetAllFollow(_))
+        );
         if is_new { level::CURRENT } else { level::PREVIOUS }
     }
 

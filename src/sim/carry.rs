@@ -15,7 +15,10 @@ use holdfast_model::{
     message::Message,
     mutant,
     report::{Known, Source},
-    step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
+    step::{
+        Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source,
+        transfer::TransferStep,
+    },
     values::{names::BoxName, size::Size},
 };
 
@@ -82,6 +85,9 @@ impl World {
             }
             Output::Stopped => self.after(1, Ev::End(at, life)),
             Output::Run(job) => self.start_job(at, job),
+            Output::Permits(permits) => {
+                self.boxes[at].mind.iter_mut().for_each(|mind| mind.permits.clone_from(&permits))
+            }
             // The model's kernels count at once.
             Output::Recount(_) | Output::CheckLinks(_) => {}
             Output::Observe(source, request) => self.ask_to_look(at, source, request),
@@ -327,6 +333,7 @@ impl World {
             }
             Some(Step::TakeBack { .. } | Step::RepairVg { .. } | Step::Share { .. }) => rng.within(50, 500),
             Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => rng.within(50, 500),
+            Some(Step::Snap(SnapStep::Transfer(TransferStep::Fetch(_)))) => rng.within(500, 4_000),
             Some(Step::AdoptVg { .. } | Step::Snap(_)) => rng.within(50, 500),
             Some(
                 Step::GrowLv { .. } | Step::RefreshLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. },
@@ -370,6 +377,9 @@ impl World {
             && let Some(resources) = self.boxes[at].holds.written.remove(round).filter(|_| result.is_ok())
         {
             self.take(at, Input::WrittenDuring(round.clone(), resources));
+        }
+        if let (Step::Snap(SnapStep::Transfer(TransferStep::Fetch(fetch))), Ok(())) = (step, &result) {
+            self.take(at, Input::Fetching(self.fetched(at, fetch)));
         }
         let result = result.map_err(|error| (step.clone(), error));
         self.take(at, Input::JobDone { lane: job.lane.clone(), steps: job.steps.clone(), result });
@@ -424,6 +434,7 @@ impl World {
                 LvFrom::Disks(pv) => machine.storage.create(lv, *size, pv.as_deref(), kernels),
                 LvFrom::Thin { headroom } => machine.storage.create_thin(lv, *size, *headroom, None, kernels),
                 LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Size(0), Some(of), kernels),
+                LvFrom::Incoming(name) => machine.storage.adopt_incoming(name, lv, *size, kernels),
             },
             Step::Service(step) => self.service_step(at, step),
             Step::Snap(step) => self.snap_step(at, step),

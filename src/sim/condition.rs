@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use holdfast_model::step::Step;
+use holdfast_model::step::{SnapStep, Step};
 
 use super::{drbd::BoxId, world::World};
 
@@ -65,7 +65,8 @@ pub(super) fn joined(conditions: &[Condition]) -> String {
 pub(super) fn step_kind(step: &Step) -> String {
     let text = format!("{step:?}");
     let is_nested = matches!(step, Step::Snap(_) | Step::Service(_));
-    text.split(['(', ')', ' ']).nth(is_nested.into()).unwrap_or_default().to_owned()
+    let depth = usize::from(is_nested) + usize::from(matches!(step, Step::Snap(SnapStep::Transfer(_))));
+    text.split(['(', ')', ' ']).nth(depth).unwrap_or_default().to_owned()
 }
 
 impl World {

@@ -32,6 +32,7 @@ mod store;
 mod streams;
 mod tail;
 mod thin;
+mod transfers;
 mod wait;
 mod wipe;
 mod world;

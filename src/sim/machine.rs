@@ -15,6 +15,7 @@ use holdfast_model::{
         vouch::Vouches,
     },
     service::Unit,
+    step::transfer::Permit,
     util::{hex, memo::Memo, shared::Shared},
     values::names::{BoxName, VolumeId},
 };
@@ -233,6 +234,8 @@ pub struct Mind {
     pub outbox: Outbox,
     /// Lanes with a job under way.
     pub jobs: BTreeSet<String>,
+    /// The transfers that may run.
+    pub permits: BTreeSet<Permit>,
     /// Sources that are being looked at; true: and once more after that.
     pub looking: BTreeMap<Source, bool>,
     /// The newest request to look at it.

@@ -136,6 +136,24 @@ fn differing_copies_that_are_declared_equal_are_found() {
     is_found_by(&script, "call a differing snapshot equal", 13);
 }
 
+#[test]
+fn a_snapshot_that_is_sent_onto_another_base_is_found() {
+    let both = "mkdir volumes/data/snapshots/old\n> quiet\n> mkdir volumes/data/snapshots/s";
+    let differing = busy_group().replace("mkdir groups/default/snapshots/s", both);
+    // box3 gets the newer snapshot from box2, and the older from box1.
+    let script = format!(
+        "{differing}> plug box3 sdc 4G\n> write heal-after 1m\n> quiet\n> mv volumes/data/on/box2 volumes/data/on/box3\n\
+         > until file box1 volumes/data/snapshots/s/on box1 box2 box3\n> power-off box2\n> run 5m\n"
+    );
+    is_found_by(&script, "take any snapshot for a common base", 19);
+}
+
+#[test]
+fn a_moved_copy_that_passes_as_current_is_found() {
+    let script = include_str!("../../tests/plan/volumes/preloaded-copy-is-outdated-84.txt");
+    is_found_by(script, "move a copy without outdating it", 8);
+}
+
 /// It takes three faults in the right order, which 500 runs at random do not always have.
 #[test]
 fn a_vote_of_a_box_that_lost_its_store_is_found() {

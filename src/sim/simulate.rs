@@ -192,7 +192,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         }
     };
     loop {
-        for command in next {
+        for command in next.into_iter().map(|it| if major == 8 { accepting_one_copy(it) } else { it }) {
             session.command(&command);
             commands.push(command);
         }
@@ -304,6 +304,22 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, Session) {
     }
     finish(&mut session);
     (played, session)
+}
+
+/// On DRBD 8.4 the random operator accepts the risk of a move, which is where faults matter most.
+fn accepting_one_copy(mut command: Command) -> Command {
+    let (Command::Do(_, verb) | Command::Ask(_, verb)) = &mut command else { return command };
+    if let Verb::Mv(from, to) = verb
+        && let Some((_, to)) = to.split_once("/on/")
+    {
+        *verb = Verb::Write(format!("{from}/move-to"), format!("{to} one-copy=yes"));
+    } else if let Verb::Write(path, value) = verb
+        && path.ends_with("/duty")
+        && value == "drain"
+    {
+        value.push_str(" one-copy=yes");
+    }
+    command
 }
 
 /// A label in the trash has the second of the `rmdir` in it, which other delays change.

@@ -119,6 +119,8 @@ pub enum Part {
     Pool(Thin),
     /// It lies in that.
     Thin,
+    /// A transfer writes into it.
+    Incoming,
     /// A snapshot of this instant; a thick one with the name of the LV that it needs.
     Snapshot(Round, Option<String>),
 }
@@ -383,6 +385,10 @@ impl Storage {
                 lvs: lvs.collect(),
                 thin: self.thin(pool),
                 snapshots: all().filter(|lv| matches!(lv.part, Part::Snapshot(..))).map(snapshot).collect(),
+                incoming: all()
+                    .filter(|lv| lv.part == Part::Incoming)
+                    .map(|lv| (lv.name.clone(), lv.size))
+                    .collect(),
                 zpool: false,
                 metadata_percent: None,
                 unwiped,

@@ -22,7 +22,7 @@ use super::{
 impl LogicalVolume {
     /// It lies in the thin pool.
     pub(super) fn is_thin(&self) -> bool {
-        matches!(self.part, Part::Thin | Part::Snapshot(_, None))
+        matches!(self.part, Part::Thin | Part::Incoming | Part::Snapshot(_, None))
     }
 }
 
@@ -229,6 +229,7 @@ impl World {
             SnapStep::Prepare { held, .. } => self.check_held(at, held)?,
             SnapStep::Hold { round, held, limit_s } => return self.hold(at, round, held, *limit_s),
             SnapStep::LetGo { round, all_taken } => return self.let_go(at, round, *all_taken),
+            SnapStep::Transfer(step) => return self.transfer_step(at, step),
             SnapStep::FitThin(..)
             | SnapStep::RemoveThin(_)
             | SnapStep::Take { .. }
@@ -263,7 +264,10 @@ impl World {
                 storage.retire(&lv.pool, |there| there.name == lv.name, false, kernels);
                 storage.trim_thin(&lv.pool);
             }
-            SnapStep::RemoveThin(_) | SnapStep::Hold { .. } | SnapStep::LetGo { .. } => {}
+            SnapStep::RemoveThin(_)
+            | SnapStep::Hold { .. }
+            | SnapStep::LetGo { .. }
+            | SnapStep::Transfer(_) => {}
         }
         Ok(())
     }

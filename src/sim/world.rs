@@ -605,6 +605,7 @@ impl World {
         let machine = &mut self.boxes[at];
         machine.life += 1;
         machine.mind = Some(Mind {
+            permits: BTreeSet::new(),
             node,
             outbox: Outbox::default(),
             jobs: BTreeSet::new(),

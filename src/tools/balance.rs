@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use holdfast_tree::inventory::{Inventory, VolumeState};
+use holdfast_tree::inventory::{Inventory, Volume, VolumeState};
 
 use crate::{
     client::Tree,
@@ -23,15 +23,18 @@ use plan::Move;
 
 /// A box reads the usage of its thin pools at least this often.
 const USAGE_WITHIN: Duration = Duration::from_secs(65);
+const SNAPSHOTS_EVERY: Duration = Duration::from_secs(2);
 
-pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {
+pub(crate) fn run(tree: Tree<'_>, apply: bool, one_copy: bool) -> Outcome {
     let status = tree.status()?;
     check_can_plan(&status)?;
-    if plan::is_on_8(&status) {
-        say("On DRBD 8.4 a move leaves one usable copy until its sync ends.");
+    if plan::is_on_8(&status) && status.boxes.iter().flat_map(|it| &it.pools).any(|it| !it.kind.is_thin()) {
+        say(
+            "On DRBD 8.4 a move in a thick pool leaves one usable copy until its sync ends. Volumes in use move only with --one-copy.",
+        );
     }
     if apply {
-        return carry_out(tree);
+        return carry_out(tree, one_copy);
     }
 
     moving(&status).for_each(|name| say(format_args!("{name} is moving, which will change the usage")));
@@ -44,8 +47,15 @@ pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {
 }
 
 fn moving(status: &Inventory) -> impl Iterator<Item = &str> {
-    let volumes = status.volumes.iter().filter(|it| it.state == VolumeState::Moving || it.replaces_copy);
+    let volumes = status
+        .volumes
+        .iter()
+        .filter(|it| it.state == VolumeState::Moving || it.replaces_copy || has_moving_snapshot(it));
     volumes.map(|it| it.name.as_str())
+}
+
+fn has_moving_snapshot(volume: &Volume) -> bool {
+    volume.snapshots.iter().any(|it| it.moving)
 }
 
 /// The cluster after the moves that are under way, whoever has asked for them.
@@ -56,7 +66,19 @@ fn at_rest(tree: Tree<'_>) -> Result<Inventory, Failure> {
         say(format_args!("{name} is moving, which will change the usage"));
         tree.volume(name).wait(true)?;
     }
-    if moving(&status).next().is_some() { tree.status() } else { Ok(status) }
+    if moving(&status).next().is_none() {
+        return Ok(status);
+    }
+
+    // The old box frees the space only when the snapshots have followed.
+    loop {
+        let status = tree.status()?;
+        check_can_plan(&status)?;
+        if !status.volumes.iter().any(has_moving_snapshot) {
+            return Ok(status);
+        }
+        sleep(SNAPSHOTS_EVERY);
+    }
 }
 
 fn check_can_plan(status: &Inventory) -> Outcome {
@@ -67,7 +89,7 @@ fn check_can_plan(status: &Inventory) -> Outcome {
 }
 
 /// A thin copy's size is an estimate, so further moves may be due afterwards. No copy moves twice.
-fn carry_out(tree: Tree<'_>) -> Outcome {
+fn carry_out(tree: Tree<'_>, one_copy: bool) -> Outcome {
     let lock = File::open(tree.mount)?;
     if lock.try_lock().is_err() {
         return fail("holdfast balance --apply is running on this box already: wait for it to end");
@@ -88,7 +110,7 @@ fn carry_out(tree: Tree<'_>) -> Outcome {
                 it.from,
                 it.to
             ));
-            if let Err(why) = check_place(&status, &now, it).and_then(|()| make(tree, it)) {
+            if let Err(why) = check_place(&status, &now, it).and_then(|()| make(tree, it, one_copy)) {
                 warn(why.text);
                 refused += 1;
             }
@@ -123,7 +145,7 @@ fn check_place(planned: &Inventory, now: &Inventory, Move { volume, from, .. }: 
 }
 
 /// Hours may have passed since the plan. A copy that has come into use stays.
-fn make(tree: Tree<'_>, Move { volume, from, to, .. }: &Move) -> Outcome {
+fn make(tree: Tree<'_>, Move { volume, from, to, .. }: &Move, one_copy: bool) -> Outcome {
     let volume = tree.volume(volume);
     let now = volume.progress()?;
     if now.state != VolumeState::Ready || now.is_used_on(from) {
@@ -131,7 +153,8 @@ fn make(tree: Tree<'_>, Move { volume, from, to, .. }: &Move) -> Outcome {
         return fail(format!("{} stays on {from}: it is {state}, and is used by {users}", volume.name));
     }
 
-    volume.ask(|| fs::rename(volume.path(&format!("on/{from}")), volume.path(&format!("on/{to}"))))?;
+    let word = if one_copy { " one-copy=yes" } else { "" };
+    volume.ask(|| fs::write(volume.path(&format!("on/{from}/move-to")), format!("{to}{word}")))?;
     volume.wait(true)?;
     match volume.read(&format!("on/{to}/kind")) {
         Ok(kind) if kind == "replica" => Ok(()),

@@ -30,6 +30,7 @@ mod serve;
 mod storage;
 mod takeover;
 mod top;
+mod transfer;
 mod usage;
 mod wait;
 
@@ -108,7 +109,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Leave { yes } => leave::run(args, *yes),
         Command::Backup { file } => settings::backup(args.tree(), file.as_deref()),
         Command::Restore { file, dry_run } => settings::restore(args.tree(), file, *dry_run),
-        Command::Balance { apply } => balance::run(args.tree(), *apply),
+        Command::Balance { apply, one_copy } => balance::run(args.tree(), *apply, *one_copy),
         Command::Offsite(verb) => offsite::run(args.tree(), verb),
         Command::Send { snapshot, since } => send::run(args.tree(), snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args.tree(), volume, spec),
@@ -129,6 +130,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Daemon(options) => daemon::run(args, options),
         Command::Hooks { dir, timeout } => hooks::run(args, dir, Duration::from_secs(*timeout)),
         Command::Internal(Internal::MetaStore { dir }) => meta_store::run(dir),
+        Command::Internal(Internal::Transfer) => transfer::run(),
         Command::Internal(Internal::Hold { seconds, resources }) => hold::run(*seconds, resources),
         Command::Internal(Internal::ImportDevice { volume, nr, from, bytes }) => {
             import::copy_device(args.tree(), volume, *nr, from, *bytes)

@@ -113,6 +113,7 @@ impl<'a> Check<'a> {
             | Wish::SetPreferredLeader(_)
             | Wish::SetHealAfter(_)
             | Wish::SetDuty(..)
+            | Wish::DrainWithOneCopy(_)
             | Wish::SetLabels(..)
             | Wish::SetProperties(Owner::Member(_) | Owner::Cluster, _) => self.cluster(),
             Wish::Serve(_, ServeWish::Line(_) | ServeWish::Chap(_))
@@ -150,7 +151,10 @@ impl<'a> Check<'a> {
 
     fn snapshot(&self, wish: &SnapWish) -> Verdict {
         match wish {
-            SnapWish::SetKind(..) | SnapWish::SetOvercommit(..) | SnapWish::SetPause(_) => only_root(),
+            SnapWish::SetKind(..)
+            | SnapWish::SetOvercommit(..)
+            | SnapWish::SetPause(_)
+            | SnapWish::SetAllFollow(_) => only_root(),
             // A run would store it under the time in its name, and let real backups expire.
             SnapWish::Make(_, name) if is_own_snapshot(name.as_str()) => {
                 deny(format!("the name \"{name}\" is reserved for holdfast offsite: choose another"))
@@ -254,6 +258,7 @@ pub(super) fn check_api_needs(wish: &Wish) -> Verdict {
             | Wish::RemoveGroup(_)
             | Wish::ChangeGroup(..)
             | Wish::SetDuty(..)
+            | Wish::DrainWithOneCopy(_)
             | Wish::SetLabels(..)
             | Wish::SetProperties(Owner::Volume(_) | Owner::Group(_) | Owner::Member(_) | Owner::Cluster, _)
             | Wish::Snap(

@@ -455,6 +455,9 @@ record! {
         manual: bool,
         /// Its copies are the same on all boxes.
         identical: bool,
+        /// A box is yet to get or to drop it. False in 0.4.0.
+        #[serde(default)]
+        moving: bool,
         /// The boxes that have it.
         boxes: BTreeSet<BoxName>,
     }

@@ -19,6 +19,7 @@ pub mod inventory;
 mod json;
 mod lines;
 mod metrics;
+mod moves;
 mod names;
 mod operators;
 mod path;

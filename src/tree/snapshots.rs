@@ -153,7 +153,7 @@ pub fn created(view: &View, args: &Args<'_>) -> Text {
     Some(utc(one(view, args)?.at_s))
 }
 
-/// Copies that differ have different ids, so that no incremental stream or backup builds on another box's.
+/// Copies that differ have different ids, so that no incremental stream or backup builds on other bytes.
 pub fn id(view: &View, args: &Args<'_>) -> Text {
     let snapshot = one(view, args)?;
     let own_copy =
@@ -162,7 +162,7 @@ pub fn id(view: &View, args: &Args<'_>) -> Text {
         "{}+{}{}",
         snapshot.of,
         snapshot.round,
-        own_copy.map(|me| format!("@{me}")).unwrap_or_default()
+        own_copy.map(|me| format!("@{}", snapshot.following.origin(me))).unwrap_or_default()
     ))
 }
 
@@ -265,6 +265,19 @@ fn without_option(value: &str) -> Result<(&str, bool), Refusal> {
             quote(value)
         ))
     })
+}
+
+pub fn follow(view: &View, _: &Args<'_>) -> Text {
+    let all = view.intent.cluster.as_ref().is_some_and(|cluster| cluster.all_snapshots_follow);
+    Some(if all { "all" } else { "new" }.to_owned())
+}
+
+pub fn set_follow(_: &View, _: &Args<'_>, value: &str) -> Wished {
+    match value.to_ascii_lowercase().as_str() {
+        "all" => Ok(Wish::Snap(SnapWish::SetAllFollow(true))),
+        "new" => Ok(Wish::Snap(SnapWish::SetAllFollow(false))),
+        _ => Err(invalid(format!("{} is not a choice of snapshots: write all or new", quote(value)))),
+    }
 }
 
 pub fn pause(view: &View, _: &Args<'_>) -> Text {

@@ -7,7 +7,7 @@
 use holdfast_model::refusal::Errno;
 
 use super::{
-    backings, backups, docs, groups, json, metrics, names, properties, read, read_volume, refusals,
+    backings, backups, docs, groups, json, metrics, moves, names, properties, read, read_volume, refusals,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, sets, snapshots, write,
 };
@@ -77,6 +77,12 @@ pub static TABLE: &[Row] = &[
         "how long a snapshot may suspend I/O, like 8s; after that the snapshot fails and I/O resumes",
         snapshots::pause,
         snapshots::set_pause,
+    ),
+    wish(
+        "snapshots-follow",
+        "new, or all: also copy the snapshots that lacked a copy before the upgrade from 0.4.0",
+        snapshots::follow,
+        snapshots::set_follow,
     ),
     wish(
         "snapshot-together",
@@ -398,6 +404,13 @@ pub static TABLE: &[Row] = &[
         write::kind,
     ),
     wish(
+        "volumes/VOL/on/BOX/move-to",
+        "a write of a box moves this copy there, like mv; 'BOX one-copy=yes' also where the volume has one copy \
+         meanwhile (DRBD 8.4); it reads none",
+        read::none,
+        moves::move_to,
+    ),
+    wish(
         "volumes/VOL/on/BOX/role",
         "primary or secondary; on DRBD 8.4, write the role to promote or demote the volume; DRBD 9 \
          promotes when the device is opened",
@@ -665,10 +678,10 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "nodes/BOX/duty",
-        "active; drain moves the box's copies to other boxes; away marks planned downtime, during which \
-         its copies are not replaced",
+        "active; drain moves the box's copies and snapshots to other boxes, 'drain one-copy=yes' also where a volume \
+         has one copy meanwhile (DRBD 8.4); away marks planned downtime, during which its copies are not replaced",
         read::box_duty,
-        write::duty,
+        moves::duty,
     ),
     wish(
         "nodes/BOX/labels",

@@ -9,7 +9,7 @@ use holdfast_model::{
     values::{
         date::span,
         names::{BoxName, LabelName},
-        typed::{flag, masked, unquoted, words},
+        typed::{flag, masked, pairs, unquoted, words},
     },
     wish::Or,
 };
@@ -208,6 +208,18 @@ pub fn place(view: &View, value: &str) -> Result<Place, Refusal> {
         return Err(invalid(format!("{} names no box: write auto, or boxes like box1 box2", quote(value))));
     }
     Ok(Place::Boxes(boxes))
+}
+
+/// A name, and whether `KEY=yes` follows it. `what`: like `a pool`, for the refusal.
+pub fn with_consent<'v>(value: &'v str, what: &str, key: &str) -> Result<(&'v str, bool), Refusal> {
+    let Some((name, rest)) = value.split_once(char::is_whitespace) else { return Ok((value, false)) };
+    let consent = pairs(rest).ok().and_then(|pairs| match pairs[..] {
+        [(written, value)] if written.eq_ignore_ascii_case(key) => flag(value),
+        _ => None,
+    });
+    let wrong =
+        || invalid(format!("{} is not {what}: write its name, and at most {key}=yes after it", quote(value)));
+    consent.map(|consent| (name, consent)).ok_or_else(wrong)
 }
 
 #[cfg(test)]

@@ -2,14 +2,15 @@
 
 use holdfast_core::{leader::admit::check_level, world::view::View};
 use holdfast_model::{
-    intent::{Assignment, Place, Volume, aliases::Aliases},
+    intent::aliases::Aliases,
     refusal::{Errno, Refusal, quote},
     values::names::{BoxName, VolumeName},
-    wish::{VolumeChange, Wish},
+    wish::Wish,
 };
 
 use super::{
     access::{Role, authorise, check_api_needs},
+    moves::move_copy,
     path::{self, Fit},
     row::{Act, Verb},
     secrets::{has_secret, redacted},
@@ -194,43 +195,13 @@ fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
         && (rest.is_empty() || rest == [*on])
         && let (Ok(volume), Ok(on), Ok(to)) = (VolumeName::new(*volume), BoxName::new(*on), BoxName::new(*to))
     {
-        return move_copy(view, &volume, &on, to);
+        return move_copy(view, &volume, &on, to, false);
     }
     Err(never_renamed(view, from, to))
 }
 
 fn new_name<N: TryFrom<String, Error = Refusal>>(name: &str) -> Result<N, Refusal> {
     N::try_from(name.to_owned()).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
-}
-
-/// Where `place` names boxes, it names the new one from then on. Elsewhere it stays as it is.
-fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Result<Wish, Refusal> {
-    let volume = view.intent.volumes.get(name);
-    let a = volume.and_then(|volume| view.intent.assignments.get(&volume.id));
-    let has = |name: &BoxName| a.is_some_and(|a| a.replicas().any(|holder| holder == name));
-    if !has(on) {
-        let text = format!("\"volumes/{name}/on/{on}\" cannot move: there is no copy on {on}");
-        return Err(Refusal::new(Errno::NotFound, text));
-    }
-    let named = volume.and_then(Volume::named).filter(|named| named.contains(on));
-    // One that is to go, because its copy moves here, may be kept after all.
-    if has(&to) && named.is_none_or(|named| named.contains(&to)) {
-        // Not EEXIST: mv would take something for overwritten.
-        return Err(Refusal::new(
-            Errno::Busy,
-            format!(
-                "\"volumes/{name}/on/{on}\" cannot move to {to}: that box already has a copy; to drop a \
-                 copy, lower the number in the volume's `replicas` file"
-            ),
-        ));
-    }
-    let mut boxes =
-        named.cloned().unwrap_or_else(|| a.into_iter().flat_map(Assignment::replicas).cloned().collect());
-    boxes.remove(on);
-    boxes.insert(to);
-    let once = volume.is_some_and(|volume| volume.place == Place::Auto);
-    let change = VolumeChange { place: Some(Place::Boxes(boxes)), once, ..VolumeChange::default() };
-    Ok(Wish::ChangeVolume(name.clone(), change))
 }
 
 fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {

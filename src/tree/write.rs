@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{status, world::view::View};
 use holdfast_model::{
     drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-    intent::{Checking, Duty, FencedBy, Place},
+    intent::{Checking, FencedBy, Place},
     refusal::{Errno, Refusal, quote},
     storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
     util::hex,
@@ -29,6 +29,7 @@ use super::{
     read_volume::promotes_by_opening,
     value::{
         invalid, is_off, keyword, or_default, place as parse_place, replicas as parse_replicas, span_or_off,
+        with_consent,
     },
 };
 
@@ -261,19 +262,7 @@ pub fn place(view: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
-    let Some((pool, rest)) = value.split_once(char::is_whitespace) else {
-        return change(view, args, &[("pool", value)]);
-    };
-    let consent = pairs(rest).ok().and_then(|pairs| match pairs[..] {
-        [(key, value)] if key.eq_ignore_ascii_case("in-place") => flag(value),
-        _ => None,
-    });
-    let Some(in_place) = consent else {
-        let text =
-            format!("{} is not a pool: write its name, and at most in-place=yes after it", quote(value));
-        return Err(invalid(text));
-    };
-
+    let (pool, in_place) = with_consent(value, "a pool", "in-place")?;
     let mut change = VolumeChange { in_place, ..VolumeChange::default() };
     set(view, args, &mut change, "pool", pool)?;
     Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
@@ -519,14 +508,6 @@ pub fn addresses(_: &View, _: &Args<'_>, value: &str) -> Wished {
 pub fn second_address(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let address = if value == "none" { None } else { Some(ip(value)?) };
     Ok(Wish::SetSecondAddress(BoxName::new(args.on)?, address))
-}
-
-pub fn duty(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let duty = Duty::ALL.into_iter().find(|duty| duty.as_str() == value);
-    let duty = duty.ok_or_else(|| {
-        invalid(format!("{} is not a valid duty: write active, drain or away", quote(value)))
-    })?;
-    Ok(Wish::SetDuty(BoxName::new(args.on)?, duty))
 }
 
 pub fn labels(_: &View, args: &Args<'_>, value: &str) -> Wished {

@@ -347,7 +347,7 @@ fn wait_ends_when_what_was_asked_is_so() {
         let grown = after(&format!("echo 128M > {db}/size"));
         assert!(!grown.contains("grow") && !grown.contains("size"), "{grown}");
         sandbox.good(&format!("{here} --synced db"));
-        assert_eq!(after(&format!("mv {db}/on/box3 {db}/on/box1")), "ready\n-\n");
+        assert_eq!(after(&format!("echo box1 one-copy=yes > {db}/on/box3/move-to")), "ready\n-\n");
         if drbd == "9" {
             assert!(sandbox.reads(&format!("{db}/status")).contains("any 1 can be lost now"));
         } else {

@@ -91,22 +91,30 @@ fn place_spread_and_use_keep_copies_where_they_are() {
 }
 
 #[test]
-fn scheduled_snapshots_are_listed_as_staying_and_manual_ones_keep_their_copies() {
-    let mut session = uneven(9, "thin", 3);
-    run(&mut session, "write groups/default/snapshot-every 1d; run 10m; quiet");
-    let scheduled = plan(&session);
-    assert!(
-        !scheduled.moves.is_empty() && scheduled.moves.iter().all(|it| it.stranded.len() == 1),
-        "{scheduled:?}"
-    );
+fn snapshots_keep_their_copies_only_in_a_thick_pool() {
+    for kind in ["thin", "lvm"] {
+        let mut session = uneven(9, kind, 3);
+        (0..24).for_each(|nr| run(&mut session, &format!("mkdir volumes/v{nr}/snapshots/s; quiet")));
+        let holders = |session: &mut Session, volume: &str| {
+            session
+                .command(&Command::parse(&format!("cat volumes/{volume}/snapshots/s/on")).unwrap())
+                .concat()
+        };
 
-    let mut again = uneven(9, "thin", 3);
-    (0..24).for_each(|nr| run(&mut again, &format!("mkdir volumes/v{nr}/snapshots/s; quiet")));
-    let manual = plan(&again);
-    assert!(manual.moves.is_empty() && manual.obstacles.iter().any(|it| it.ends_with("@s")), "{manual:?}");
+        let plan = plan(&session);
+        let with_snapshot =
+            plan.moves.iter().filter(|it| holders(&mut session, &it.volume).contains(&it.from)).count();
+        assert!(
+            !plan.moves.is_empty() && with_snapshot == if kind == "thin" { plan.moves.len() } else { 0 },
+            "{plan:?}"
+        );
 
-    apply(&mut session, &scheduled);
-    assert_eq!(plan(&session).moves, []);
+        apply(&mut session, &plan);
+        for it in &plan.moves {
+            let now = holders(&mut session, &it.volume);
+            assert!(!now.contains(&it.from) && now.contains(&it.to) == (kind == "thin"), "{it:?}: {now}");
+        }
+    }
 }
 
 #[test]

@@ -88,14 +88,14 @@ const VERBS: [Verb; 9] = [
     Verb {
         name: "move the copy on box3 to box4",
         before: &[],
-        ask: "mv volumes/db/on/box3 volumes/db/on/box4",
+        ask: "write volumes/db/on/box3/move-to box4 one-copy=yes",
         done: |view| !has_copy(view, "box3") && good(view).contains(&"box4"),
         both: true,
     },
     Verb {
         name: "empty box3",
         before: &[],
-        ask: "write nodes/box3/duty drain",
+        ask: "write nodes/box3/duty drain one-copy=yes",
         done: |view| !has_copy(view, "box3") && good(view).len() > 1,
         both: true,
     },

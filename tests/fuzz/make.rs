@@ -297,6 +297,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         }),
         unformatted: random.one_in(9),
         checksum_resync: random.one_in(9),
+        preload: None,
         served: false,
         pass: None,
         unverified: some(random, 2, on).into_iter().collect(),
@@ -356,6 +357,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         scheduled: random.one_in(2),
         retried: false,
         group_size: None,
+        following: Default::default(),
         copies: if random.one_in(4) { Copies::DIFFERENT } else { Copies::IDENTICAL },
         state: random.pick(&states).clone(),
         resource: Taken {
@@ -398,6 +400,7 @@ fn cluster(random: &mut Random) -> Cluster {
         leader: on(random),
         named: false,
         preferred: None,
+        all_snapshots_follow: false,
         snapshot_pause_s: maybe(random, Random::number),
         operators: None,
         heal_after_s: maybe(random, |random| random.any() >> random.below(64)),
@@ -520,6 +523,7 @@ fn lv(random: &mut Random) -> Lv {
 
 fn vg(random: &mut Random) -> Vg {
     Vg {
+        incoming: Default::default(),
         size: size(random),
         free: size(random),
         extent: Size(4 << 20),
@@ -664,6 +668,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        transfers: Default::default(),
         vouches: Default::default(),
         claims: Default::default(),
         rulings: Default::default(),
@@ -773,6 +778,7 @@ fn wish(random: &mut Random) -> Wish {
         1 => Wish::RemoveVolume(volume_name(random)),
         2 | 3 => {
             let change = VolumeChange {
+                stays_redundant: false,
                 sector_size: None,
                 size: maybe(random, size),
                 replicas: maybe(random, |random| or(random, |random| random.below(4) as u8)),

@@ -157,6 +157,12 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::SetHealAfter(after_s) => intent.cluster.as_mut().unwrap().heal_after_s = *after_s,
         Wish::SetFencing(by) => intent.cluster.as_mut().unwrap().fencing = *by,
         Wish::SetTrashKeep(keep_s) => intent.cluster.as_mut().unwrap().trash_keep_s = *keep_s,
+        Wish::DrainWithOneCopy(name) => {
+            intent.members.get_mut(name).unwrap().duty = holdfast_model::intent::Duty::Drain
+        }
+        Wish::Snap(SnapWish::SetAllFollow(all)) => {
+            intent.cluster.as_mut().unwrap().all_snapshots_follow = *all
+        }
         Wish::SetDuty(name, duty) => intent.members.get_mut(name).unwrap().duty = *duty,
         Wish::SetAddresses(all) => intent.members = moved(&intent.members, all).into_owned(),
         Wish::SetNextAddress(name, address) => {
@@ -222,7 +228,8 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
             | Wish::SetToken(None)
             | Wish::ContinueWithout(_)
             | Wish::Check(..)
-    );
+            | Wish::DrainWithOneCopy(_)
+    ) || path.ends_with("/move-to");
     // These read all, and a write names only a part.
     if !path.ends_with("/spec")
         && path != "addresses"

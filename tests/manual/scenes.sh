@@ -38,7 +38,10 @@ scene_definitions() {
 scene_box_removal() {
     volume db place=box1,box3
     echo auto >volumes/db/place
-    block boxes#drain-a-box/1
+    block boxes#replace-a-box/1
+    ends_with nodes 'box1 box2'
+    cluster 3
+    volume db place=box1,box2
     block boxes#remove-a-box/1
     ends_with nodes 'box1 box2'
 }
@@ -279,6 +282,12 @@ scene_trash() {
     volume db
     BETWEEN="model 'run 5s'" block volumes#remove-and-undo/1 '20260301T120000Z=*'
     ends_with volumes db
+}
+
+scene_one_copy() {
+    volume db place=box1,box2
+    block volumes#moves-on-drbd-84/1
+    ends_with volumes/db/on/box3/kind replica
 }
 
 scene_copies() {

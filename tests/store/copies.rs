@@ -131,6 +131,7 @@ impl Cluster3 {
             | Output::CheckLinks(_)
             | Output::Observe(..)
             | Output::Members(_)
+            | Output::Permits(_)
             | Output::JoinSecrets(_) => {}
         }
     }

@@ -232,6 +232,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             id: VolumeId::parse(id).unwrap(),
             resource: name.to_owned(),
             called: None,
+            preload: None,
             secret: "0123456789abcdef".repeat(2),
             minor,
             port,

@@ -9,7 +9,7 @@ use std::{
 use super::source::{code_text, paths, sources};
 
 /// What each part of a crate may name besides itself, from those that know least on.
-const DOORS: [(&str, &[&str]); 12] = [
+const DOORS: [(&str, &[&str]); 13] = [
     ("core::world", &[]),
     ("core::leader", &["world"]),
     ("core::stale", &["world"]),
@@ -23,6 +23,8 @@ const DOORS: [(&str, &[&str]); 12] = [
     ("edge::drbd", &["system", "disks"]),
     ("edge::lvm", &["disks"]),
     ("edge::zfs", &["disks"]),
+    // A transfer reads and writes devices as a stream does, over a connection between members.
+    ("edge::transfer", &["peer", "stream"]),
 ];
 /// All edges may name these.
 const SHARED_EDGES: [&str; 8] = ["log", "outcome", "random", "replace", "run", "sink", "tags", "tail"];

@@ -228,6 +228,7 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetTrashKeep(_)
         | Wish::SetHealAfter(_)
         | Wish::SetDuty(..)
+        | Wish::DrainWithOneCopy(_)
         | Wish::SetDiskPool(..)
         | Wish::LoseDisk(..)
         | Wish::WipeDisk(..)

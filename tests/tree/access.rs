@@ -79,13 +79,14 @@ fn row(wish: &Wish) -> &'static str {
         ChangeGroup(..) | RenameGroup(..) | RemoveGroup(_) => CLUSTER_AND_OWNER,
         SetProperties(Owner::Group(_), _) => CLUSTER_AND_OWNER,
         MakeVolume(_) | MakeGroup(_) | Unchanged(..) | SetPoolWarn(..) | SetPreferredLeader(_) => CLUSTER,
-        SetHealAfter(_) | SetTrashKeep(_) | SetDuty(..) | SetLabels(..) | SettingsUnchanged(_) => CLUSTER,
+        SetHealAfter(_) | SetTrashKeep(_) | SetDuty(..) | DrainWithOneCopy(_) | SetLabels(..)
+        | SettingsUnchanged(_) => CLUSTER,
         SetProperties(Owner::Member(_) | Owner::Cluster, _) => CLUSTER,
         Serve(_, Line(_) | Chap(_)) | SetProperties(Owner::Credentials, _) | SetOperators(..) => ROOT,
         SetDiskPool(..) | LoseDisk(..) | WipeDisk(..) | AdoptGroup(..) | SetPoolClaim(..)
         | SetPoolWipe(..) => ROOT,
         MakePool(_) | RemovePool(_) | RenamePool(..) | Use(..) => ROOT,
-        Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
+        Snap(SetKind(..) | SetOvercommit(..) | SetPause(_) | SetAllFollow(_)) => ROOT,
         RenameBox(..) | RemoveBox(_) | TakeOver(_) | SetFencing(_) | ContinueWithout(_) | Join(..)
         | Bring(..) => ROOT,
         SetAddress(..) | SetNextAddress(..) | SetAddresses(_) | SetSecondAddress(..) => ROOT,

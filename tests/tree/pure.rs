@@ -166,6 +166,10 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetFencing(by) => &intent.cluster.as_ref().unwrap().fencing == by,
         Wish::ContinueWithout(_) => false,
         Wish::SetTrashKeep(keep_s) => &intent.cluster.as_ref().unwrap().trash_keep_s == keep_s,
+        Wish::DrainWithOneCopy(name) => intent.members[name].duty.as_str() == "drain",
+        Wish::Snap(SnapWish::SetAllFollow(all)) => {
+            intent.cluster.as_ref().unwrap().all_snapshots_follow == *all
+        }
         Wish::SetDuty(name, duty) => &intent.members[name].duty == duty,
         Wish::SetAddress(name, address) => &intent.members[name].address == address,
         Wish::SetNextAddress(name, address) => intent.members[name].next_address == Some(*address),

@@ -48,7 +48,7 @@ def place(random: Random, volume: Volume) -> Request:
     is_pinned = GENERATION == 8 and not volume.is_served
     old = random.choice([box for box in volume.copies if not (is_pinned and box == volume.user)])
     done = f"grep -x UpToDate {volume}/on/{spare[0]}/disk && ! grep -x replica {volume}/on/{old}/kind"
-    return Request(f"mv {volume}/on/{old} {volume}/on/{spare[0]}", done, moves=volume)
+    return Request(f"echo {spare[0]} one-copy=yes >{volume}/on/{old}/move-to", done, moves=volume)
 
 
 def verify(random: Random, volume: Volume) -> Request:

@@ -13,7 +13,7 @@ holdfast_first() {
         timed made make_volume 1 db "size=128M place=box2,box3"
         promote 2 db
         timed grown must box 1 "echo 192M >$V/db/size && holdfast wait db --synced --timeout 600"
-        timed moved must box 1 "mv $V/db/on/box3 $V/db/on/box1 && holdfast wait db --synced --timeout 600"
+        timed moved must box 1 "echo box1 one-copy=yes >$V/db/on/box3/move-to && holdfast wait db --synced --timeout 600"
         if [ "$GENERATION" = 8 ]; then
             timed failed-over must box 1 "echo secondary >$V/db/on/box2/role && holdfast wait db --primary --timeout 600"
             demote 1 db

@@ -314,7 +314,7 @@ moved_copy() {
     volume=$(volume_of db) here=box$(node_of db-0)
     idle=$(boxes_of_claim db | xargs -n 1 | grep -vx "$here")
     third=$(printf 'box%s\n' 1 2 3 | grep -vx -e "$here" -e "$idle")
-    must box 1 "mv $V/$volume/on/$idle $V/$volume/on/$third && holdfast wait --synced --timeout 900 $volume"
+    must box 1 "echo $third one-copy=yes >$V/$volume/on/$idle/move-to && holdfast wait --synced --timeout 900 $volume"
     until_prints 100 "^($here $third|$third $here)$" boxes_of_claim db
     writes db
 

@@ -17,6 +17,7 @@ mod group;
 mod last_copies;
 mod limits;
 mod member;
+mod one_copy;
 mod order;
 mod properties;
 mod release;
@@ -32,7 +33,7 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     intent::{
-        Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume, aliases::Aliases,
+        Assignment, Change, Cluster, Duty, Group, Intent, Member, Pool, Record, Txn, Volume, aliases::Aliases,
     },
     refusal::{Errno, Refusal},
     storage::claim_policy::Policy,
@@ -139,6 +140,11 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::SetFencing(by) => change_cluster(intent, |cluster| cluster.fencing = *by),
         // The box on which it is written carries it out.
         Wish::ContinueWithout(_) => Ok(Txn::new()),
+        Wish::SetDuty(name, Duty::Drain) => {
+            let txn = member::set_duty(world, name, Duty::Drain)?;
+            one_copy::check_drain(world, name, &txn).map(|()| txn)
+        }
+        Wish::DrainWithOneCopy(name) => member::set_duty(world, name, Duty::Drain),
         Wish::SetDuty(name, duty) => member::set_duty(world, name, *duty),
         Wish::SetLabels(name, labels) => member::set_labels(intent, name, labels),
         // Where there is a leader, there is nothing to be taken over.

@@ -5,7 +5,9 @@
 
 use holdfast_model::{
     drbd::DiskState,
-    intent::{Assignment, Copies, Leg, Removal, Round, Snapshot, SnapshotState, Taken, Volume},
+    intent::{
+        Assignment, Copies, Leg, Removal, Round, Snapshot, SnapshotState, Taken, Volume, transfer::Following,
+    },
     refusal::{Errno, Refusal},
     storage::{
         fallback,
@@ -175,6 +177,7 @@ pub(super) fn taken_by_handler(
         retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
+        following: Following::of_new(world.intent.level()),
         state: SnapshotState::Ready,
         resource: Taken::of(a, drbd),
         on: [(on.clone(), copy.leg.pool.clone()?)].into(),

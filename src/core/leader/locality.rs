@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    backup::is_own_snapshot,
     drbd::DrbdVersion,
-    intent::{Assignment, Intent, Snapshot, Volume},
+    intent::{Assignment, Intent, Volume},
     layout::POINT,
     storage::lv_sizes::lvs_size_for,
     values::names::BoxName,
@@ -59,7 +58,7 @@ pub fn follow(world: &World<'_>, volume: &Volume, user: &BoxName, drbd: DrbdVers
         (fits && rating.risk() <= risk).then_some((times_followed(volume, from), rating, aim))
     };
     let (.., aim) =
-        a.replicas().filter(|on| !is_tied(world.intent, volume, a, on)).filter_map(candidate).min()?;
+        a.replicas().filter(|on| !is_tied(world.intent, volume, on)).filter_map(candidate).min()?;
 
     let mut new = Volume { aim: Some(aim), aim_is_automatic: true, ..volume.clone() };
     new.followed.insert(user.clone(), times_followed(volume, user).saturating_add(1));
@@ -74,10 +73,9 @@ fn is_settled(world: &World<'_>, volume: &Volume, a: &Assignment, wanted: &Wante
         && !is_under_way(world.intent, volume)
 }
 
-/// Snapshots do not move. The box has a manual one, or is the last with a copy that has the base of the next backup or
-/// standby transfer.
-fn is_tied(intent: &Intent, volume: &Volume, a: &Assignment, on: &BoxName) -> bool {
-    let is_elsewhere = |it: &Snapshot| a.replicas().any(|other| other != on && it.on.contains_key(other));
-    let mut there = intent.snapshots_of(volume).filter(|it| it.is_kept() && it.on.contains_key(on));
-    there.any(|it| it.is_manual() || is_own_snapshot(it.name.as_str()) && !is_elsewhere(it))
+/// The box has a snapshot that cannot follow its copy.
+fn is_tied(intent: &Intent, volume: &Volume, on: &BoxName) -> bool {
+    intent
+        .snapshots_of(volume)
+        .any(|it| it.is_kept() && it.on.get(on).is_some_and(|pool| !intent.is_thin(pool)))
 }

@@ -1,11 +1,8 @@
 //! PURE: when a move is over. From then on the volume's copies may lie wherever its `place` allows.
 
-use std::collections::BTreeSet;
-
 use holdfast_model::{
-    backup::is_own_snapshot,
     drbd::DrbdVersion,
-    intent::{Assignment, Change, Duty, Intent, Record, Snapshot, Txn, Volume},
+    intent::{Assignment, Change, Duty, Intent, Record, Txn, Volume},
     storage::lv_sizes::lvs_size_for,
     values::names::{BoxName, VolumeName},
 };
@@ -20,29 +17,12 @@ pub fn ended<'a>(world: &World<'_>, names: impl Iterator<Item = &'a VolumeName>,
 }
 
 fn next(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Volume> {
-    let with_aim = |aim| Some(Volume { aim, aim_is_automatic: false, ..volume.clone() });
-    if let Some(boxes) = way_back(world.intent, volume) {
-        with_aim(Some(boxes))
-    } else if is_over(world, volume, drbd) || takes_from_user(world, volume) {
-        with_aim(None)
+    if is_over(world, volume, drbd) || takes_from_user(world, volume) {
+        Some(Volume { aim: None, aim_is_automatic: false, ..volume.clone() })
     } else {
         (volume.in_place && is_in_its_pool(world.intent, volume))
             .then(|| Volume { in_place: false, ..volume.clone() })
     }
-}
-
-/// The boxes to turn back to, if an automatic move would strand a snapshot taken meanwhile. A manual snapshot keeps all its
-/// copies; the base of the next backup or standby transfer keeps one.
-fn way_back(intent: &Intent, volume: &Volume) -> Option<BTreeSet<BoxName>> {
-    let (aim, a) = (volume.automatic_aim()?, intent.assignments.get(&volume.id)?);
-    let holders =
-        |it: &Snapshot| BTreeSet::from_iter(a.replicas().filter(|on| it.on.contains_key(*on)).cloned());
-    let is_lost_base =
-        |it: &Snapshot| is_own_snapshot(it.name.as_str()) && !aim.iter().any(|on| it.on.contains_key(on));
-
-    let kept = intent.snapshots_of(volume).filter(|it| it.is_kept() && it.resource.id == a.id);
-    let needed = kept.filter(|it| it.is_manual() || is_lost_base(it));
-    needed.map(holders).find(|boxes| boxes.len() == aim.len() && boxes != aim)
 }
 
 /// An automatic move would take the copy of a box that has begun to use it.
@@ -83,6 +63,9 @@ fn cannot_have(world: &World<'_>, volume: &Volume, a: &Assignment, on: &BoxName,
     }
     if let Some(copy) = Replica::of(world, a, on).filter(Replica::has_copy) {
         return copy.is_homeless();
+    }
+    if a.preload.as_ref().is_some_and(|it| &it.to == on) {
+        return member.duty == Duty::Drain;
     }
     let sees = world.current(on).is_some_and(|report| report.vgs.known().is_some());
     let frees = world

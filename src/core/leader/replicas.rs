@@ -8,12 +8,14 @@ mod alone;
 mod changes;
 mod legs;
 mod places;
+mod preloads;
 mod recovery;
 pub(super) mod tie_breakers;
 
 pub use alone::{continue_alone, lead_alone, leaving_copy, recreate_alone};
 pub use legs::{add_client, add_replicas, leave_out, removal, take_leg};
 pub use places::{awaits_copy, could_take, find_places, find_places_later, has_stray, staying};
+pub use preloads::can_pass;
 pub use tie_breakers::{check_silence, check_tie_breaker, tie_breakers};
 
 use holdfast_model::{
@@ -43,6 +45,7 @@ pub fn change(
         return recovery::begin_elsewhere(world, a, wanted).map(put);
     }
     note_joining(world, a);
+    preloads::review(world, a, wanted);
 
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change = recovery::next(world, a, wanted).or_else(|| changes::next(world, a, wanted, turns).map(put));

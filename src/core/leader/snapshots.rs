@@ -8,6 +8,7 @@ use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Peer, Role, options::Section},
     intent::{
         Assignment, Change, Copies, Intent, Record, Rollback, Round, Snapshot, SnapshotState, Taken, Volume,
+        transfer::Following,
     },
     refusal::Errno,
     report::{Report, Vg},
@@ -136,6 +137,7 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
         retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
+        following: Following::of_new(world.intent.level()),
         state: SnapshotState::Taking,
         resource: Taken::of(a, drbd),
         on: places(volume, &verified(good), what, drbd)?,
@@ -319,7 +321,7 @@ pub fn remove(snapshot: &Snapshot) -> Change {
 
 /// The record as it is, unless nothing is left of a removed one.
 pub fn keep(snapshot: Snapshot) -> Change {
-    if snapshot.state == SnapshotState::Removed && snapshot.on.is_empty() {
+    if snapshot.state == SnapshotState::Removed && snapshot.on.is_empty() && !snapshot.following.is_busy() {
         return Change::Delete(Snapshot::key(&snapshot.of, &snapshot.round));
     }
     Change::Put(Record::Snapshot(snapshot))

@@ -47,6 +47,11 @@ impl SyncTurns {
         self.0.iter().filter(|(_, syncing)| **syncing >= AT_ONCE).map(|(name, _)| name)
     }
 
+    /// Something syncs to or from this box.
+    pub fn is_syncing(&self, on: &BoxName) -> bool {
+        self.0.contains_key(on)
+    }
+
     /// Nothing syncs on the boxes that have its copies.
     pub fn are_idle(&self, a: &Assignment) -> bool {
         a.replicas().all(|name| !self.0.contains_key(name))

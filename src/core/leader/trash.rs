@@ -24,7 +24,7 @@ const PURGES_KEPT: usize = 16;
 /// Another could be taken for a good one when the volume is restored.
 pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -> Txn {
     let keeps = is_kept(world.intent, a);
-    let mut kept = a.clone();
+    let mut kept = Assignment { preload: None, ..a.clone() };
     let mut txn = Txn::new();
     for (on, leg) in &a.legs {
         let keep = keeps && leg.pool.is_some() && is_surely_good(&Replica::new(world, a, on, leg));

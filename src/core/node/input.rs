@@ -12,10 +12,10 @@ use holdfast_model::{
     refusal::Refusal,
     report::{
         Known, Source, Vg, hold::WrittenResources, missed_writes::MissedWrites, mounts::Mounts, setup::Setup,
-        vouch::Vouches,
+        transfer::Progress, vouch::Vouches,
     },
     service::Unit,
-    step::{Job, Step, StepError},
+    step::{Job, Step, StepError, transfer::Permit},
     storage::{backing::Candidate, disk::Disk},
     values::names::{BoxName, DiskName, PoolName, VolumeId},
     wish::Request,
@@ -125,6 +125,8 @@ pub enum Input {
     /// DRBD 8.4: applications wrote to these resources during a hold. This comes before the end of the job that
     /// released it.
     WrittenDuring(Round, WrittenResources),
+    /// A fetch has got so far. The last of these comes before the end of its job.
+    Fetching(Progress),
     /// A job ended: at which step it failed, if it did.
     JobDone {
         /// Its lane.
@@ -209,6 +211,8 @@ pub enum Output {
     },
     /// The daemon may end: this box does not lead, or no other can.
     Stopped,
+    /// From now on exactly these transfers may run. This comes before a job that needs one.
+    Permits(BTreeSet<Permit>),
     /// Take these steps.
     Run(Job),
     /// DRBD 9: have the peers of this resource that have no disk count their quorum anew. It changes no data and no

@@ -27,10 +27,13 @@ const COUNT_SOON_MS: u64 = 100;
 impl Node {
     pub(super) fn start_jobs(&mut self) {
         let mut planned = std::mem::take(&mut self.work.planned);
+        let permits = planned.permits().clone();
         let renewed = planned.renew(self.here());
+        self.out.extend((*planned.permits() != permits).then(|| Output::Permits(planned.permits().clone())));
         self.work.planned = planned;
         if renewed {
             self.forget_resyncs();
+            self.forget_transfers();
         }
         if renewed || self.standstills.is_due(&self.mine().waits, self.now_ms) {
             // That a box is away is said where its copy is.
@@ -123,6 +126,7 @@ impl Node {
             self.note_pins(steps);
         }
         self.note_hold(steps, &result);
+        self.note_transfer(steps, &result);
         self.work.temporary.end(steps, result.is_err(), self.now_ms);
         let class = result.as_ref().err().map(|(_, e)| e.class);
         let request = self.next_look();
@@ -264,6 +268,8 @@ fn trouble(step: &Step, error: &StepError) -> (TroubleKind, String) {
     };
     match error.class {
         StepClass::Wedged => (TroubleKind::Wedged, format!("{WEDGED}reboot needed: {step}: {error}")),
-        StepClass::Busy | StepClass::Refused | StepClass::Gone => (kind, format!("{step}: {error}")),
+        StepClass::Busy | StepClass::Refused | StepClass::Gone | StepClass::NoSpace => {
+            (kind, format!("{step}: {error}"))
+        }
     }
 }

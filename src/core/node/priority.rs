@@ -4,7 +4,7 @@ use holdfast_model::{
     drbd::numbers::META_NAME,
     intent::Intent,
     service::ServiceStep,
-    step::{Job, SnapStep, Step, lane},
+    step::{Job, SnapStep, Step, lane, transfer::TransferStep},
 };
 
 use super::input::Input;
@@ -18,7 +18,7 @@ pub enum Priority {
     Normal,
     /// All other steps.
     Bulk,
-    /// Zeroing freed space. With many disks, it would otherwise occupy all bulk workers for hours.
+    /// Zeroing freed space, and transfers. With many disks, these would otherwise occupy all bulk workers for hours.
     Wipe,
 }
 
@@ -32,7 +32,10 @@ impl Priority {
             Self::Cluster
         } else if job.steps.iter().any(holds_io_up) && !comes_up {
             Self::Normal
-        } else if matches!(job.steps[..], [Step::Wipe { .. }]) {
+        } else if matches!(
+            job.steps[..],
+            [Step::Wipe { .. } | Step::Snap(SnapStep::Transfer(TransferStep::Fetch(_)))]
+        ) {
             Self::Wipe
         } else {
             Self::Bulk

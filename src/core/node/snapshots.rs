@@ -31,7 +31,11 @@ impl Node {
                 // Another box, or the leader, says why.
                 Some(_) | None => (round, Hold::Failed(String::new())),
             },
-            SnapStep::FitThin(..) | SnapStep::RemoveThin(_) | SnapStep::Activate(_) | SnapStep::Remove(_) => {
+            SnapStep::FitThin(..)
+            | SnapStep::RemoveThin(_)
+            | SnapStep::Activate(_)
+            | SnapStep::Remove(_)
+            | SnapStep::Transfer(_) => {
                 return;
             }
         };

@@ -9,16 +9,16 @@ use holdfast_model::{
     drbd::{numbers::META_NAME, res_file},
     intent::{Assignment, Change, Intent, Leg, Record, Removal},
     report::Known,
-    step::{Job, Step, lane},
+    step::{Job, Step, lane, transfer::Permit},
     util::shared::Shared,
     values::names::VolumeId,
 };
 
 use super::{
     Part, claims,
-    here::Here,
-    plan, resyncs,
-    snapshots::{self, RoundPart},
+    here::{Here, RoundPart},
+    plan, resyncs, snapshots,
+    transfers::{self, TransferPlan},
     waits::WaitsFor,
 };
 
@@ -43,6 +43,7 @@ pub struct PlanCache {
     parts: BTreeMap<String, Part>,
     claims: Vec<Job>,
     rounds: Vec<RoundPart>,
+    transfers: TransferPlan,
     /// [`resyncs::of_fallbacks`]
     fallbacks: Vec<Job>,
     /// See [`PlanCache::have_disks_changed`].
@@ -66,6 +67,7 @@ impl Default for PlanCache {
             parts: BTreeMap::new(),
             claims: Vec::new(),
             rounds: Vec::new(),
+            transfers: TransferPlan::default(),
             fallbacks: Vec::new(),
             disks_planned: false,
             crcs: BTreeMap::new(),
@@ -245,6 +247,16 @@ impl PlanCache {
             self.fallbacks = resyncs::of_fallbacks(&here);
         }
         let intent = here.world.intent;
+        let is_transferring = self.transfers != TransferPlan::default();
+        let is_preloaded = |name: &String| intent.assignment_of(name).is_some_and(|a| a.preload.is_some());
+        let transfers = all
+            || disks
+            || snapshots
+            || is_transferring && (others || !resources.is_empty())
+            || resources.iter().any(is_preloaded);
+        if transfers {
+            self.transfers = transfers::plan(&here);
+        }
         // Snapshots that are at rest do not depend on other boxes or on any resource.
         let misses_disks = || here.report.vgs.known().into_iter().flatten().any(|(_, vg)| vg.missing_pvs > 0);
         let minds = || {
@@ -275,7 +287,7 @@ impl PlanCache {
             resources.extend(self.parts.iter().filter(|(_, p)| p.minds_others).map(|(name, _)| name.clone()));
         }
         if resources.is_empty() {
-            return all || disks || snapshots;
+            return all || disks || snapshots || transfers;
         }
         let is_ours = |name: &str| {
             let removals = || intent.removals.values().any(|l| &l.on == here.me && l.resource == name);
@@ -371,9 +383,23 @@ impl PlanCache {
         fences
     }
 
+    fn round_parts(&self) -> impl Iterator<Item = &RoundPart> {
+        self.rounds.iter().chain(&self.transfers.parts)
+    }
+
+    /// What this box may send and receive now.
+    pub fn permits(&self) -> &BTreeSet<Permit> {
+        &self.transfers.permits
+    }
+
+    /// This box is one end of a transfer for the volume with this first id.
+    pub fn is_transferring(&self, of: &VolumeId) -> bool {
+        self.transfers.involved.contains(of)
+    }
+
     /// What there is to do, in order of lanes.
     pub fn jobs(&self) -> impl Iterator<Item = &Job> {
-        let jobs = self.rounds.iter().map(|round| &round.job).chain(self.parts.values().map(|p| &p.job));
+        let jobs = self.round_parts().map(|round| &round.job).chain(self.parts.values().map(|p| &p.job));
         self.claims.iter().chain(jobs.chain(&self.fallbacks).filter(|j| !j.steps.is_empty()))
     }
 
@@ -381,7 +407,7 @@ impl PlanCache {
     /// that all it did has been looked at: what is being made now is not seen yet.
     pub fn left(&self, idle: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let parts = self.parts.values().map(|p| (&p.job, &p.cleared));
-        let all = parts.chain(self.rounds.iter().map(|round| (&round.job, &round.cleared)));
+        let all = parts.chain(self.round_parts().map(|round| (&round.job, &round.cleared)));
         all.filter(|(job, keys)| !keys.is_empty() && idle(&job.lane))
             .flat_map(|(_, keys)| keys.clone())
             .collect()
@@ -414,8 +440,8 @@ impl PlanCache {
     pub fn is_right(&self, here: Here<'_>) -> bool {
         let mut anew = Self::default();
         anew.renew(here);
-        (self.was, &self.parts, &self.claims, &self.rounds, &self.fallbacks)
-            == (anew.was, &anew.parts, &anew.claims, &anew.rounds, &anew.fallbacks)
+        (self.was, &self.parts, &self.claims, &self.rounds, &self.fallbacks, &self.transfers)
+            == (anew.was, &anew.parts, &anew.claims, &anew.rounds, &anew.fallbacks, &anew.transfers)
     }
 
     /// Something changes that DRBD sends no events for.

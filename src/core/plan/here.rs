@@ -10,7 +10,7 @@ use holdfast_model::{
     },
     intent::{Assignment, Leg, Removal, moved},
     report::{Lv, Report},
-    step::Step,
+    step::{Job, Step},
     storage::{evidence, fallback, thin},
     values::{
         addresses::Addresses,
@@ -152,6 +152,15 @@ pub(super) struct Own<'a> {
     pub on_missing: Option<&'a PoolName>,
     /// What its LVs need, or why they cannot be made.
     pub lvs: Result<LvSteps, WaitsFor>,
+}
+
+/// What is to be done about the snapshots of one instant, or the transfers of one volume.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RoundPart {
+    /// Its lane; no steps when there is nothing to do now.
+    pub job: Job,
+    /// Keys of those that are to go, and that this box has nothing left of.
+    pub cleared: Vec<String>,
 }
 
 /// What the LVs of a leg need.

@@ -9,7 +9,7 @@ use holdfast_model::{
     drbd::{Device, DiskState, DrbdVersion, Peer, Role, covered::is_covered, minor_of},
     intent::{Assignment, Leg, Removal, Snapshot},
     report::Lv,
-    step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
+    step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep, transfer::TransferStep},
     storage::{
         lv,
         lv_sizes::{lv_sizes, lvs_size_for},
@@ -22,6 +22,7 @@ use holdfast_model::{
 
 use super::{
     here::{Here, LvSteps, Own, elsewhere, has_good_elsewhere, is_detached, out_of_step},
+    transfers::preloaded,
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::world::{replica::Replica, snapshots::lvs_on};
@@ -340,9 +341,14 @@ pub(super) fn build_lvs(
     // All on one disk, if they fit.
     let together = one_disk(&room, &avoided, total(&lacking));
     let clear = here.world.clears_first(a, pool, vg).then(|| next_to_clear(here, a, leg, drbd)).flatten();
-    let format = |lv| format(here, a, lv).filter(|_| clear.is_none());
     for (nr, wanted) in lvs_wanted(a, drbd) {
         let headroom = here.world.headroom(a, nr, pool, vg, wanted);
+        let (preloaded, exact) = preloaded(here, a, vg, nr).map(|it| (it.from, it.exact)).unzip();
+        let exact = exact.flatten();
+        let format = |lv| match exact {
+            Some(_) => vec![Step::transfer(TransferStep::KeepMd { lv, minor: minor_of(a.minor, nr) })],
+            None => format(here, a, lv).filter(|_| clear.is_none()).collect(),
+        };
         let Some((_, lv)) = lv_of(here, a, leg, nr) else {
             let lv = new_lv(a, leg, pool, nr);
             let pv = together.clone().or_else(|| one_disk(&room, &avoided, wanted));
@@ -355,7 +361,8 @@ pub(super) fn build_lvs(
                 None if here.world.intent.is_thin(pool) && !a.is_meta() => LvFrom::Thin { headroom },
                 None => LvFrom::Disks(pv),
             };
-            steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
+            let (from, size) = (preloaded.unwrap_or(from), exact.unwrap_or(wanted));
+            steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size, from });
             steps.make.extend(format(lv));
             continue;
         };
@@ -371,7 +378,7 @@ pub(super) fn build_lvs(
         if lv.fresh {
             // The volume became larger before anything was on this LV: it begins with the size that the
             // others have.
-            if lv.size < wanted {
+            if lv.size < wanted && exact.is_none() {
                 awaited_wipe().map_or(Ok(()), Err)?;
                 steps.make.push(extend);
             }

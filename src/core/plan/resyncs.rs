@@ -76,7 +76,7 @@ pub(super) fn of_fallbacks(here: &Here<'_>) -> Vec<Job> {
     for (pool, vg) in here.report.vgs.known().into_iter().flatten() {
         for (name, round) in vg.snapshots.keys().filter_map(|name| Some((name, round_in(name)?))) {
             let mut recorded = here.world.intent.snapshots.values();
-            if recorded.any(|snapshot| snapshot.round == round && snapshot.on.contains_key(here.me)) {
+            if recorded.any(|snapshot| snapshot.round == round && snapshot.may_be_on(here.me)) {
                 continue;
             }
             let goes = here.current

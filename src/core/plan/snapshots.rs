@@ -13,21 +13,15 @@ use holdfast_model::{
     values::names::BoxName,
 };
 
-use super::{here::Here, lvs::snap_ref};
+use super::{
+    here::{Here, RoundPart},
+    lvs::snap_ref,
+};
 use crate::world::{
     holds::held_by,
     replica::Replica,
     snapshots::{lvs_on, needs_device, vg_of},
 };
-
-/// What is to be done about the snapshots of one instant.
-#[derive(Debug, PartialEq, Eq)]
-pub struct RoundPart {
-    /// Its lane; no steps when there is nothing to do now.
-    pub job: Job,
-    /// Keys of those that are to go, and that this box has nothing left of.
-    pub cleared: Vec<String>,
-}
 
 /// All rounds about which there is something to do or to say.
 pub(super) fn plan(here: &Here<'_>) -> Vec<RoundPart> {

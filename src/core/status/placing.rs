@@ -112,7 +112,8 @@ pub fn no_place(view: &View, volume: &Volume, a: &Assignment) -> Option<String> 
 
 fn all_passed(view: &View, a: &Assignment, wanted: &Wanted<'_>) -> Option<Vec<Passed>> {
     let (places, why) = find_places(&view.world(), a, wanted, 1);
-    (places.is_empty() && why.iter().all(|passed| passed.cause != Cause::Busy)).then_some(why)
+    (places.is_empty() && a.preload.is_none() && why.iter().all(|passed| passed.cause != Cause::Busy))
+        .then_some(why)
 }
 
 /// A label has changed under a copy, and no box may take it over.

@@ -190,6 +190,8 @@ codes! {
         "A volume has no third vote yet; or a tie-breaker, client or voter is disconnected, or has lost its record of which copy is current.";
     SnapshotFailed = "snapshot-failed", Warning, "grep . {path}/snapshots/*/state",
         "A snapshot has failed or is unreadable.";
+    SnapshotDegraded = "snapshot-degraded", Warning, "cat {path}/status",
+        "A snapshot has fewer copies than its volume.";
     RollbackFailed = "rollback-failed", Warning, "cat {path}/from",
         "A rollback or clone cannot finish.";
     ScheduleMissed = "schedule-missed", Warning, "cat {path}/status",
@@ -225,7 +227,7 @@ codes! {
     BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
         "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
-        "A thick snapshot is old, a schedule keeps too few snapshots, some stay behind on a drained box, or one has what a resync overwrote.";
+        "A thick snapshot is old, a schedule keeps too few snapshots, some stay behind or lack a copy, or one has what a resync overwrote.";
 }
 
 impl Code {

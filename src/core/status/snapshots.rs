@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    intent::{Assignment, Duty, Pool, Rollback, Snapshot, SnapshotState, Volume},
+    intent::{Assignment, Pool, Rollback, Snapshot, SnapshotState, Volume, transfer::pass_in},
     refusal::one_line,
     report::{Report, Vg},
     storage::{evidence, fallback},
@@ -13,7 +13,8 @@ use holdfast_model::{
 
 use super::{
     advised::advised,
-    healing::{balance_first, listed},
+    healing::balance_first,
+    history,
     problem::{CLUSTER, Code, Problem},
 };
 use crate::{
@@ -95,30 +96,9 @@ pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
     let snapshots = left_behind(view)
         .chain(on_replaced_copies(view))
         .chain(short_schedules(view))
-        .chain(on_drained_boxes(view))
+        .chain(history::advice(view))
         .chain(super::differences::advice(view));
     Code::CapacityAdvice.each(CLUSTER, full_soon(view)).chain(Code::SnapshotAdvice.each(CLUSTER, snapshots))
-}
-
-/// Snapshots do not move, so a drain leaves them behind.
-fn on_drained_boxes(view: &View) -> impl Iterator<Item = String> {
-    let (intent, drains) = (&view.intent, |on: &BoxName| view.world().duty(on) == Duty::Drain);
-    intent.members.keys().filter(move |on| drains(on)).filter_map(move |on| {
-        let stays = |s: &&Snapshot| s.is_kept() && s.on.contains_key(on) && s.on.keys().all(drains);
-        let names = intent.volumes.values().flat_map(|volume| {
-            intent.snapshots_of(volume).filter(stays).map(move |s| format!("{}@{}", volume.name, s.name))
-        });
-        let names = Vec::from_iter(names);
-
-        (!names.is_empty()).then(|| {
-            format!(
-                "{on}: snapshots stay behind there that no box in service has ({} in all): {}; save them with \
-                 holdfast send, or remove them",
-                names.len(),
-                listed(&Vec::from_iter(names.iter().map(String::as_str)))
-            )
-        })
-    })
 }
 
 /// Thick snapshots that have returned with their disk, after their copy was replaced.
@@ -225,7 +205,7 @@ fn orphans(view: &View) -> Vec<Problem> {
     for (on, report) in view.all_current().filter(|_| view.leader.is_some()) {
         for (pool, vg) in report.vgs.known().into_iter().flatten().filter(|(_, vg)| !vg.snapshots.is_empty())
         {
-            let here = view.intent.snapshots.values().filter(|snapshot| snapshot.on.contains_key(on));
+            let here = view.intent.snapshots.values().filter(|snapshot| snapshot.may_be_on(on));
             let known: BTreeSet<String> = here.flat_map(Snapshot::lv_names).collect();
             let group = view.intent.vg_name(pool);
             lines.extend(
@@ -234,6 +214,7 @@ fn orphans(view: &View) -> Vec<Problem> {
                     .filter(|name| {
                         !known.contains(*name)
                             && fallback::round_in(name).is_none()
+                            && pass_in(name).is_none()
                             && evidence::named(name).is_none()
                     })
                     .map(|name| {
@@ -320,5 +301,7 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
         (Code::RollbackFailed, orphan),
     ];
     let found = failed.chain(others).filter_map(|(code, line)| Some((code, line?)));
-    found.map(|(code, line)| code.at(format!("volumes/{name}"), format!("volumes/{name}: {line}"))).collect()
+    let found =
+        found.map(|(code, line)| code.at(format!("volumes/{name}"), format!("volumes/{name}: {line}")));
+    found.chain(history::problems(view, volume)).collect()
 }

@@ -120,7 +120,9 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
                 (assignment.replicas().count(), usize::from(view.intent.replicas_of(volume)));
             // With 8.4 one that is in use waits for that to end.
             let mut spare = spare(view, volume, assignment);
-            let begun = there > asked || spare.all(|name| volume.primary.as_ref() == Some(name));
+            let begun = there > asked
+                || assignment.preload.is_some()
+                || spare.all(|name| volume.primary.as_ref() == Some(name));
             match (&state, moves) {
                 (State::Ready, true) if !begun => State::Waiting,
                 (State::Ready, true) => State::Moving(None),

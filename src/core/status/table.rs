@@ -11,6 +11,7 @@ use holdfast_model::{
 
 use super::{
     health::{health, volume_health},
+    history,
     leg::{disk_word, kind_word, links_words, sync_done_hundredths},
     redundancy::failures_to_lose_quorum,
     services::serving,
@@ -71,7 +72,10 @@ pub fn status(view: &View) -> String {
         lines.push(String::new());
         lines.extend(columns(&[vec![header(&["SERVICE", "STATE"])], services].concat()));
     }
-    let removed = Vec::from_iter(dying(view).into_iter().chain(wipe::progress(view)));
+    let transfers = view.intent.volumes.values().flat_map(|volume| {
+        history::progress(view, volume).into_iter().map(|line| format!("sending: {}: {line}", volume.name))
+    });
+    let removed = Vec::from_iter(transfers.chain(dying(view)).chain(wipe::progress(view)));
     if !removed.is_empty() {
         lines.push(String::new());
         lines.extend(removed);
@@ -104,14 +108,16 @@ fn boxes(view: &View) -> Vec<Vec<String>> {
     rows
 }
 
-/// How many copies this box has that can go, or that it has not removed yet. That of the cluster's own state
+/// How many copies and snapshots this box has that can go, or that it has not removed yet. That of the cluster's own state
 /// stays where no other box could have it, and a replaced one does not count while it waits for its lost disk.
 pub fn copies_on(view: &View, name: &BoxName) -> usize {
     let goes = |a: &Assignment| !a.is_meta() || meta_has_place(&view.world(), a);
     let there = view.intent.assignments.values().filter(|a| a.replicas().any(|holder| holder == name));
     let copies = there.filter(|a| goes(a)).count();
     let removals = view.intent.removals.values().filter(|removal| &removal.on == name);
-    copies + removals.filter(|removal| !view.world().is_dormant(removal)).count()
+    copies
+        + removals.filter(|removal| !view.world().is_dormant(removal)).count()
+        + history::leaving(view, name)
 }
 
 fn disks(report: &Report) -> String {
@@ -200,6 +206,7 @@ pub fn volume_status(view: &View, volume: &Volume) -> String {
         }
         lines.extend(serving(view, volume).map(|serving| format!("service   {serving}")));
         lines.extend(votes(view, assignment).map(|votes| format!("votes     {votes}")));
+        lines.extend(history::progress(view, volume).into_iter().map(|line| format!("sending   {line}")));
         lines.push(String::new());
         lines.extend(columns(&legs(view, volume, assignment)));
     } else if state == State::Undeployed {

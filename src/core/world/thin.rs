@@ -6,7 +6,7 @@ use holdfast_model::{
     step::lane,
     storage::{
         headroom,
-        thin::{LAST_RANK, rank_bytes},
+        thin::{LAST_RANK, PURGE_PERCENT, rank_bytes},
     },
     values::{
         names::{BoxName, PoolName},
@@ -15,12 +15,6 @@ use holdfast_model::{
 };
 
 use super::{World, replica::Replica, snapshots::fullness};
-
-/// From this usage on, the trash is purged. It is not `warn`: changing a warning must not delete data.
-const PURGE_PERCENT: u64 = 80;
-
-/// With more than this left, a pool of any size has time to react.
-const PURGE_BELOW: Size = Size(100 << 30);
 
 fn written(copy: &Replica<'_>) -> Size {
     copy.lvs().map(Lv::written).fold(Size(0), Size::plus)
@@ -123,7 +117,7 @@ impl World<'_> {
         let can_fill = vg.zpool
             || thin.has_others
             || sizes.fold(vg.promised(), Size::plus).minus(deleted) > vg.thin_room();
-        let limit = Size(vg.thin_room().bytes() / 100 * PURGE_PERCENT).max(vg.thin_room().minus(PURGE_BELOW));
-        can_fill && thin.used.minus(deleted) >= limit || meta_percent >= PURGE_PERCENT && deleted == Size(0)
+        can_fill && thin.used.minus(deleted) >= vg.purge_limit()
+            || meta_percent >= PURGE_PERCENT && deleted == Size(0)
     }
 }

@@ -62,7 +62,9 @@ pub(super) fn part(bytes: u64, hundredths: u16) -> Size {
 /// The group's thin pool, if it has ours.
 pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
     let pool = pool_in(vg)?;
-    let is_others = |lv: &report::Lv| lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv);
+    let is_others = |lv: &report::Lv| {
+        lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv) && !lv.tags.contains(tags::INCOMING)
+    };
     let others = vg.lvs.iter().filter(|lv| vg.shared.is_some() && is_others(lv) && !lv.read_only);
     Some(Thin {
         data: Size(pool.size_bytes),
@@ -341,7 +343,7 @@ impl Lvm {
         if !self.is_ours(&vg)? {
             return Err(foreign(&vg));
         }
-        let [round, called] = tags::of_snapshot(take);
+        let [round, called] = tags::of_snapshot(&take.lv, &take.called);
         let cmd = self.lvm("lvcreate").args(["-s", "-pr", "--addtag", &round, "--addtag", &called]);
         let cmd = match take.room {
             // With chunks of 4 KiB, LVM's default, writes to the copy take five times as long.

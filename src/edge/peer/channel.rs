@@ -46,9 +46,9 @@ const PART: u8 = 1;
 const LAST: u8 = 2;
 
 /// A box's static key pair.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Identity {
-    /// Never leaves the box.
+    /// That of a box never leaves it.
     pub secret_key: [u8; KEY_BYTES],
     /// What the other boxes know it by.
     pub public_key: [u8; KEY_BYTES],
@@ -82,6 +82,8 @@ pub(super) enum Kind {
     Link,
     /// From a newcomer, under a token's secret.
     Join,
+    /// Between members, for one transfer.
+    Transfer,
 }
 
 impl Kind {
@@ -89,6 +91,7 @@ impl Kind {
         match self {
             Kind::Link => b'L',
             Kind::Join => b'J',
+            Kind::Transfer => b'T',
         }
     }
 
@@ -96,6 +99,7 @@ impl Kind {
         match self {
             Kind::Link => format!("holdfast/1 link {cluster}"),
             Kind::Join => format!("holdfast/1 join {cluster}"),
+            Kind::Transfer => format!("holdfast/1 transfer {cluster}"),
         }
     }
 }
@@ -116,7 +120,7 @@ fn hint_of(secret: &[u8; KEY_BYTES]) -> [u8; HINT_BYTES] {
 /// Both hints of a first message, as far as they are there: of the secret and of the key.
 fn hints(kind: Kind, payload: &[u8]) -> (Option<&[u8]>, Option<&[u8]>) {
     match kind {
-        Kind::Link => (None, payload.get(..HINT_BYTES)),
+        Kind::Link | Kind::Transfer => (None, payload.get(..HINT_BYTES)),
         Kind::Join => (payload.get(..HINT_BYTES), payload.get(HINT_BYTES..2 * HINT_BYTES)),
     }
 }
@@ -167,7 +171,7 @@ impl Handshake {
         if byte == [PROBE] {
             return Ok(None);
         }
-        [Kind::Link, Kind::Join]
+        [Kind::Link, Kind::Join, Kind::Transfer]
             .into_iter()
             .find(|kind| kind.byte() == byte[0])
             .map(Some)
@@ -187,7 +191,7 @@ impl Handshake {
         let send = |bytes: &[u8]| write_all(&self.stream, self.address, bytes);
         send(&[secrets.kind.byte()])?;
         let mut hint = match secrets.kind {
-            Kind::Link => Vec::new(), // there is only one secret
+            Kind::Link | Kind::Transfer => Vec::new(), // there is only one secret
             Kind::Join => hint_of(secrets.psk).to_vec(),
         };
         hint.extend(hint_of(server_key));
@@ -309,6 +313,10 @@ pub(super) struct Channel {
 pub(super) struct Closer(Arc<TcpStream>);
 
 impl Closer {
+    pub fn socket(&self) -> io::Result<TcpStream> {
+        self.0.try_clone()
+    }
+
     pub fn close(&self) {
         // It fails when the other side was faster, which is as good.
         let _ = self.0.shutdown(Shutdown::Both);

@@ -27,6 +27,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{
     channel::{Channel, Closer, Identity},
+    dialer::Dialer,
     door::Door,
     probe::probe_on,
     types::{
@@ -150,6 +151,11 @@ impl Links {
         spawn("peer-probe", move || probe_on(others, tell))
     }
 
+    /// The way to open connections for transfers.
+    pub fn dialer(&self) -> Dialer {
+        Dialer { shared: Arc::clone(&self.shared), own_port: self.address.port() }
+    }
+
     /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -264,6 +270,10 @@ impl Shared {
     /// This box's own key pairs, the one that counts first.
     pub(super) fn own(&self) -> Vec<Identity> {
         self.lock().own.clone()
+    }
+
+    pub(super) fn member(&self, name: &str) -> Option<Member> {
+        self.lock().members.get(name).cloned()
     }
 
     pub(super) fn is_stopping(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::{fmt, io, net::SocketAddr, sync::mpsc::SyncSender};
 
-use super::channel::Identity;
+use super::{channel::Identity, connection::Connection};
 
 /// Longest message between members, in bytes: the whole state with as many volumes as there can be, each
 /// with all the copies and clients that it can have.
@@ -85,6 +85,8 @@ pub enum PeerEvent {
     Message(String, Vec<u8>),
     /// Somebody with the token wants to join.
     Join(JoinRequest),
+    /// This member asks for a transfer. The thread that tells it may stay with that.
+    Transfer(String, Box<Connection>),
     /// One sentence for the log: who was refused, or who cannot be reached (once, until the reason changes).
     Refused(String),
 }
@@ -158,6 +160,8 @@ pub enum PeerError {
          there for a new token"
     )]
     JoinRefused { address: SocketAddr },
+    #[error("{name} is not a member")]
+    NoMember { name: String },
     #[error("a message of {size_bytes} bytes is too long")]
     TooLong { size_bytes: usize },
 }

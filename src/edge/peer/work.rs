@@ -19,6 +19,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::{
     channel::{Channel, Closer, Handshake, Identity, Kind, Secrets, Sender},
+    connection::Connection,
     door::HandshakeSlot,
     links::{Registered, Shared},
     types::{
@@ -51,7 +52,8 @@ pub(super) fn dial_on(shared: &Arc<Shared>, member: &Member, dialler: u64) {
         if dials_here && !is_lonely(shared, &member.name, dialler) {
             continue;
         }
-        match dial(shared, member).and_then(|channel| run(shared, channel, &member.name, Some(dialler), None))
+        match dial(shared, member, Kind::Link)
+            .and_then(|channel| run(shared, channel, &member.name, Some(dialler), None))
         {
             Ok(()) => (pause_ms, said) = (shortest, String::new()),
             Err(error) => {
@@ -87,18 +89,18 @@ fn is_lonely(shared: &Shared, name: &str, dialler: u64) -> bool {
 }
 
 /// At its second address where the first does not work; what is wrong is said of the first.
-fn dial(shared: &Shared, member: &Member) -> Result<Channel, PeerError> {
-    dial_at(shared, member, member.address).or_else(|error| {
-        let second = member.second.and_then(|second| dial_at(shared, member, second).ok());
+pub(super) fn dial(shared: &Shared, member: &Member, kind: Kind) -> Result<Channel, PeerError> {
+    dial_at(shared, member, kind, member.address).or_else(|error| {
+        let second = member.second.and_then(|second| dial_at(shared, member, kind, second).ok());
         second.ok_or(error)
     })
 }
 
 /// Under the first of this box's keys that is known there; if none is, the answer to the one that counts.
-fn dial_at(shared: &Shared, member: &Member, address: SocketAddr) -> Result<Channel, PeerError> {
+fn dial_at(shared: &Shared, member: &Member, kind: Kind, address: SocketAddr) -> Result<Channel, PeerError> {
     let mut refused = None;
     for me in shared.own() {
-        match dial_as(shared, member, address, &me) {
+        match dial_as(shared, member, kind, address, &me) {
             Err(error @ PeerError::RefusedThere { .. }) => refused = refused.or(Some(error)),
             other => return other,
         }
@@ -109,11 +111,12 @@ fn dial_at(shared: &Shared, member: &Member, address: SocketAddr) -> Result<Chan
 fn dial_as(
     shared: &Shared,
     member: &Member,
+    kind: Kind,
     address: SocketAddr,
     me: &Identity,
 ) -> Result<Channel, PeerError> {
     let LinkKeys { psk, cluster, .. } = &shared.keys;
-    let secrets = Secrets { kind: Kind::Link, me, psk, cluster };
+    let secrets = Secrets { kind, me, psk, cluster };
     let mut channel =
         Handshake::connect(address)?.initiate(&secrets, &member.public_key, shared.me.as_bytes())?;
     let address = channel.address;
@@ -189,8 +192,15 @@ fn receive_one(shared: &Arc<Shared>, stream: TcpStream, address: SocketAddr, slo
         Handshake::accepted(stream, address).and_then(|handshake| match handshake.read_kind()? {
             None => Ok(()),
             Some(Kind::Link) => {
-                let (channel, name) = let_in(shared, handshake)?;
+                let (channel, name) = let_in(shared, handshake, Kind::Link)?;
                 run(shared, channel, &name, None, Some(slot))
+            }
+            Some(Kind::Transfer) => {
+                let (mut channel, name) = let_in(shared, handshake, Kind::Transfer)?;
+                drop(slot);
+                channel.sender.send(&[WELCOME])?;
+                shared.tell(PeerEvent::Transfer(name, Box::new(Connection(channel))));
+                Ok(())
             }
             Some(Kind::Join) => receive_join(shared, handshake, address),
         });
@@ -200,16 +210,18 @@ fn receive_one(shared: &Arc<Shared>, stream: TcpStream, address: SocketAddr, slo
 }
 
 /// The handshake with somebody who says that it is a member; returns it and its name if it is.
-fn let_in(shared: &Shared, handshake: Handshake) -> Result<(Channel, String), PeerError> {
+fn let_in(shared: &Shared, handshake: Handshake, kind: Kind) -> Result<(Channel, String), PeerError> {
     let LinkKeys { me, psk, cluster } = &shared.keys;
     let own = shared.own();
     let me = own.first().unwrap_or(me);
-    let secrets = Secrets { kind: Kind::Link, me, psk, cluster };
+    let secrets = Secrets { kind, me, psk, cluster };
     let (mut channel, name, _) = handshake.respond(&secrets, &own, &[])?;
     let address = channel.address;
     let name = String::from_utf8(name).ok().filter(|name| name.len() <= MAX_NAME_BYTES);
     let name = name.ok_or(PeerError::BadFrame { address, what: "its name is invalid" })?;
-    let objection = shared.objection(&shared.lock(), &name, &channel.remote_key);
+    let is_own = own.iter().any(|key| key.public_key == channel.remote_key);
+    let is_itself = kind == Kind::Transfer && name == shared.me && is_own;
+    let objection = shared.objection(&shared.lock(), &name, &channel.remote_key).filter(|_| !is_itself);
     let Some(why) = objection else { return Ok((channel, name)) };
     let mut refusal = vec![NOT_WELCOME];
     refusal.extend(why.as_bytes());

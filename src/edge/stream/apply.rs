@@ -82,9 +82,12 @@ impl<'a> Sink<'a> {
 
     /// Makes these bytes of a device read as zeroes. Fails with the device's error.
     pub fn zero(&self, device: u16, range: Range<u64>) -> io::Result<()> {
-        parts(range, STEP_BYTES)
-            .try_for_each(|step| zero(&self.devices[&device], step, (self.zeroing)(), discard))
+        zero_in_steps(&self.devices[&device], range, self.zeroing)
     }
+}
+
+pub(crate) fn zero_in_steps(file: &File, range: Range<u64>, how: &dyn Fn() -> Zeroing) -> io::Result<()> {
+    parts(range, STEP_BYTES).try_for_each(|step| zero(file, step, how(), discard))
 }
 
 fn zero(

@@ -151,7 +151,7 @@ impl Listing {
 
     /// As a group whose thin pool has all of its room. Everything lies on all `disks`.
     pub fn facts(&self, disks: &[Leaf], is_active: impl Fn(&Dataset) -> bool) -> Vg {
-        let (mut lvs, mut snapshots) = (Vec::new(), BTreeMap::new());
+        let (mut lvs, mut snapshots, mut incoming) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (dataset, name, size) in self.all.iter().filter_map(|one| Some((one, one.name()?, one.size?))) {
             let active = is_active(dataset);
             if dataset.is_snapshot() {
@@ -159,6 +159,8 @@ impl Listing {
                     name.to_owned(),
                     SnapLv { size, cost: Some(dataset.used), active, invalid: false },
                 );
+            } else if dataset.tags.contains(tags::INCOMING) {
+                incoming.insert(name.to_owned(), size);
             } else {
                 lvs.extend(tags::copy(&dataset.tags, name, size, active));
             }
@@ -188,6 +190,7 @@ impl Listing {
             }),
             zpool: true,
             snapshots,
+            incoming,
             ..Vg::default()
         }
     }

@@ -9,7 +9,7 @@ mod write;
 
 pub use pins::{crc, keep_pins, pins};
 pub use read::{Content, Host};
-pub use write::{crc_before_fencing, fences, may_fence, render, render_without};
+pub use write::{crc_before_fencing, fences, max_rate, may_fence, render, render_without};
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Assignment, Checking, Intent, Place, Record, Volume};
+use super::{Assignment, Checking, Intent, Place, Record, Volume, transfer::Following};
 use crate::{
     report::{Known, Report},
     storage::disk::Standing,
@@ -141,6 +141,7 @@ impl Aliases {
             | Wish::SetDiskPool(on, _, None)
             | Wish::LoseDisk(on, ..)
             | Wish::SetDuty(on, _)
+            | Wish::DrainWithOneCopy(on)
             | Wish::SetLabels(on, _)
             | Wish::TakeOver(on)
             | Wish::ContinueWithout(on)
@@ -193,6 +194,7 @@ impl Aliases {
             Record::Snapshot(s) => {
                 (s.on, s.holders) = (self.keys(&s.on), self.set(&s.holders));
                 self.pools(s.on.values_mut());
+                self.following(&mut s.following);
             }
             Record::Group(group) => self.pools([&mut group.pool]),
             Record::Disk(wish) => {
@@ -232,6 +234,21 @@ impl Aliases {
         self.pools(a.legs.values_mut().flat_map(|leg| &mut leg.pool));
         self.boxes(&mut a.seed);
         a.check.iter_mut().for_each(|check| self.checking(&mut check.what));
+        if let Some(preload) = &mut a.preload {
+            self.boxes([&mut preload.from, &mut preload.to]);
+            self.pools([&mut preload.pool]);
+        }
+    }
+
+    fn following(&self, it: &mut Following) {
+        (it.origins, it.dropped, it.needs) =
+            (self.keys(&it.origins), self.keys(&it.dropped), self.keys(&it.needs));
+        self.boxes(it.origins.values_mut().chain(&mut it.failed_from));
+        self.pools(it.dropped.values_mut());
+        if let Some(transfer) = &mut it.transfer {
+            self.boxes([&mut transfer.from, &mut transfer.to]);
+            self.pools([&mut transfer.pool]);
+        }
     }
 
     fn place(&self, place: &mut Place) {

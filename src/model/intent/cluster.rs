@@ -62,6 +62,9 @@ pub struct Cluster {
     /// See [`Cluster::pause_s`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_pause_s: Option<u64>,
+    /// Even those snapshots [follow](super::transfer::Following) their volumes that lacked copies before the upgrade.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_snapshots_follow: bool,
     /// What scripts and platforms attached to it.
     #[serde(default, skip_serializing_if = "Properties::is_empty")]
     pub properties: Properties,
@@ -99,6 +102,7 @@ impl Cluster {
             fencing: FencedBy::Internal,
             operators: None,
             snapshot_pause_s: None,
+            all_snapshots_follow: false,
             properties: Properties::default(),
             credentials: Properties::default(),
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::volume::Assignment;
+use super::{transfer::Following, volume::Assignment};
 use crate::{
     backup::is_own_snapshot,
     drbd::{DrbdVersion, bitmaps::Peers},
@@ -54,6 +54,9 @@ pub struct Snapshot {
     /// Whether its copies are identical.
     #[serde(default, rename = "also_on", skip_serializing_if = "Copies::are_identical")]
     pub copies: Copies,
+    /// How it gets to the volume's other copies.
+    #[serde(default, skip_serializing_if = "Following::is_default")]
+    pub following: Following,
 }
 
 /// Whether a snapshot's copies are identical. On DRBD 8.4 they differ by the writes that arrived while it was taken.
@@ -159,6 +162,14 @@ impl Snapshot {
     /// It is there, or is being made.
     pub fn is_kept(&self) -> bool {
         matches!(self.state, SnapshotState::Taking | SnapshotState::Ready)
+    }
+
+    /// The box has it, is getting it, or has yet to drop it.
+    pub fn may_be_on(&self, on: &BoxName) -> bool {
+        let Following { transfer, dropped, .. } = &self.following;
+        self.on.contains_key(on)
+            || dropped.contains_key(on)
+            || transfer.as_ref().is_some_and(|it| &it.to == on)
     }
 
     /// Neither a schedule nor a backup removes it.

@@ -10,6 +10,7 @@ use super::{
     fencing::Fencing,
     growth_history::Growth,
     snapshot::{LiveClone, Rollback},
+    transfer::Preload,
 };
 use crate::{
     backup,
@@ -84,7 +85,7 @@ pub struct Volume {
     /// The boxes that are to have the copies after a move. The leader forgets it when they have them, or cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aim: Option<BTreeSet<BoxName>>,
-    /// `aim` is an optional move, for a clone or `local-after`. Nobody waits for it, and it gives way to a user or a snapshot.
+    /// `aim` is an optional move, for a clone or `local-after`. Nobody waits for it, and it gives way to a user.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub aim_is_automatic: bool,
     /// How often each box has got a copy by its group's `local-after`.
@@ -425,8 +426,8 @@ pub struct Assignment {
     /// The key of the snapshot that its first copies are made of, while it is not born.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// That snapshot's copies differ. So the `seed` box's is the source of a resync, which compares checksums to
-    /// keep the others sharing their space with the snapshot. Cleared after that resync.
+    /// The next resync compares checksums, so that its target keeps sharing space with snapshots: after a preload, or if
+    /// the copies of that snapshot differ. The `seed` box's is the source then. Cleared after that resync.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checksum_resync: bool,
     /// The `seed` box has yet to make the [`Volume::filesystem`].
@@ -435,6 +436,9 @@ pub struct Assignment {
     /// It has a [service](Volume::wanted_service), whose clients must see neither errors nor long pauses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub served: bool,
+    /// The move whose target is being filled outside of DRBD.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preload: Option<Box<Preload>>,
 }
 
 /// It becomes a part of names of files and of LVs, so it has to be a name.
@@ -488,6 +492,7 @@ impl Assignment {
             checksum_resync: false,
             unformatted: false,
             served: false,
+            preload: None,
             pass: None,
             unverified: BTreeSet::new(),
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::LvRef;
+use super::{LvRef, transfer::TransferStep};
 use crate::{
     intent::Round,
     report::hold::Held,
@@ -90,6 +90,8 @@ pub enum SnapStep {
     Activate(SnapRef),
     /// Remove a snapshot's LV, if nothing has it open.
     Remove(SnapRef),
+    /// Something that goes from one box to another.
+    Transfer(TransferStep),
 }
 
 impl fmt::Display for SnapStep {
@@ -109,6 +111,7 @@ impl fmt::Display for SnapStep {
             Self::LetGo { .. } => f.write_str("resume I/O"),
             Self::Activate(lv) => write!(f, "activate snapshot {}/{}", lv.pool, lv.name),
             Self::Remove(lv) => write!(f, "remove snapshot {}/{}", lv.pool, lv.name),
+            Self::Transfer(step) => step.fmt(f),
         }
     }
 }

@@ -10,6 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::values::size::Size;
 
+/// See [`Vg::purge_limit`](crate::report::Vg::purge_limit).
+pub const PURGE_PERCENT: u64 = 80;
+/// With more than this left, a pool of any size has time to react.
+pub const PURGE_BELOW: Size = Size(100 << 30);
 /// Its LV. No volume's name begins so.
 pub const THIN_LV: &str = "holdfast-thin";
 /// The unit in which it gives room out, in bytes: LVM's smallest, so that a snapshot costs least.

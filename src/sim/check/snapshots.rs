@@ -1,10 +1,14 @@
-//! Snapshots are crash-consistent, what is made of one has what it has, and their holds end (invariants 10, 12
-//! and 13).
+//! Snapshots are crash-consistent, what is made of one has what it has, and their holds end (invariants 10, 12,
+//! 13 and 19).
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records do not concern a check
 
 use std::collections::BTreeSet;
 
+use holdfast_core::{
+    leader::history,
+    world::{replica::Replica, snapshots::lvs_on},
+};
 use holdfast_model::{
     intent::{PAUSE_S, Record, Snapshot, SnapshotState},
     values::names::VolumeId,
@@ -76,6 +80,7 @@ impl World {
                             .fail(12, format!("snapshot {} lacks what was written before it", new.name));
                     }
                 }
+                (Some(Record::Snapshot(old)), Some(Record::Snapshot(new))) => self.check_received(old, new),
                 (old, Some(Record::Assignment(a))) => {
                     let from = old.and_then(|old| {
                         if let Record::Assignment(old) = old { old.from.as_ref() } else { None }
@@ -111,6 +116,26 @@ impl World {
         }
     }
 
+    /// A snapshot that has arrived holds what its source's copy holds.
+    fn check_received(&mut self, old: &Snapshot, new: &Snapshot) {
+        let Some(it) = old.following.transfer.as_ref().filter(|it| new.on.get(&it.to) == Some(&it.pool))
+        else {
+            return;
+        };
+        let only = |of: &Snapshot, on| {
+            self.contents_of(&Snapshot {
+                on: of.on.clone().into_iter().filter(|(name, _)| name == on).collect(),
+                ..of.clone()
+            })
+        };
+
+        let (sent, received) = (only(old, &it.from), only(new, &it.to));
+        if sent.union(&received).count() > 1 {
+            self.check
+                .fail(19, format!("snapshot {} on {} is not what {} has sent", new.name, it.to, it.from));
+        }
+    }
+
     /// No hold outlasts the pause that nobody has changed.
     pub(super) fn check_holds(&mut self) {
         let is_default = matches!(self.check.durable.get("cluster"), Some(Record::Cluster(c)) if c.snapshot_pause_s.is_none());
@@ -141,11 +166,32 @@ impl World {
                 || machine.has_past
                 || self.check.forked
                 || self.check.may_return.contains(&at);
-            let lvs =
-                machine.storage.groups.values().flatten().filter(|lv| matches!(lv.part, Part::Snapshot(..)));
+            let lvs = machine
+                .storage
+                .groups
+                .values()
+                .flatten()
+                .filter(|lv| matches!(lv.part, Part::Snapshot(..) | Part::Incoming));
             wrong.extend(
                 lvs.filter(|lv| !is_excused && !known.contains(&lv.name))
                     .map(|lv| format!("LV {} is left on {}", lv.name, machine.name)),
+            );
+        }
+        for world in
+            self.boxes.iter().filter_map(|it| Some(it.node()?.world())).filter(|_| !self.check.forked).take(1)
+        {
+            let is_whole = |a| Replica::copies(&world, a).all(|copy| copy.is_up_to_date());
+            let whole = world
+                .intent
+                .volumes
+                .values()
+                .filter(|it| world.intent.assignments.get(&it.id).is_some_and(is_whole));
+            let moving = whole.flat_map(|volume| history::moving(&world, volume));
+            let is_readable = |it: &&Snapshot| it.on.keys().all(|on| lvs_on(&world, it, on).is_some());
+            wrong.extend(
+                moving
+                    .filter(is_readable)
+                    .map(|it| format!("snapshot {} has not followed its volume", it.name)),
             );
         }
         wrong.into_iter().for_each(|text| self.check.fail(11, text));

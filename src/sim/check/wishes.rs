@@ -5,7 +5,7 @@
 use holdfast_core::leader::snapshots::is_rolling_back;
 use holdfast_model::{
     backup::BackupWish,
-    intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Staged, Stamp, Volume},
+    intent::{Change, Checking, Cluster, DiskWish, Duty, Member, Pool, Record, Staged, Stamp, Volume},
     refusal::{Errno, Refusal},
     values::{names::VolumeName, properties::Owner},
     wish::{KEY_LOST, Request, ServeWish, SnapWish, VolumeChange, Wish},
@@ -367,6 +367,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
             (SnapWish::SetOvercommit(name, percent), Record::Pool(p)) => {
                 &p.name == name && p.overcommit() == *percent
             }
+            (SnapWish::SetAllFollow(all), Record::Cluster(c)) => c.all_snapshots_follow == *all,
             (SnapWish::SetPause(pause_s), Record::Cluster(c)) => c.pause_s() == *pause_s,
             (
                 SnapWish::SetFrom(name, _)
@@ -415,6 +416,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetHealAfter(after_s), Change::Put(Record::Cluster(c))) => &c.heal_after_s == after_s,
         (Wish::SetTrashKeep(keep_s), Change::Put(Record::Cluster(c))) => &c.trash_keep_s == keep_s,
         (Wish::SetFencing(by), Change::Put(Record::Cluster(c))) => &c.fencing == by,
+        (Wish::DrainWithOneCopy(name), Change::Put(Record::Member(m))) => {
+            (&m.name, m.duty) == (name, Duty::Drain)
+        }
         (Wish::SetDuty(name, duty), Change::Put(Record::Member(m))) => (&m.name, &m.duty) == (name, duty),
         (Wish::Use(on, uses), Change::Put(Record::Member(m))) => {
             &m.name == on && uses.iter().all(|(pool, typed)| m.uses.contains_key(pool) == typed.is_some())
@@ -563,6 +567,7 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::SetKey(name, _)
         | Wish::SetNextAddress(name, _)
         | Wish::SetDuty(name, _)
+        | Wish::DrainWithOneCopy(name)
         | Wish::SetLabels(name, _)
         | Wish::Use(name, _)
         | Wish::SetSecondAddress(name, _) => {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_model::{
     drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers, guard},
     intent::VerifyRange,
+    mutant,
     step::{
         NewSize, SeedHow, StepClass, StepError,
         errors::{class_of, needs_primary, refused, too_early},
@@ -97,6 +98,15 @@ impl Kernels {
         let copy = self.world.disks.get_mut(new)?;
         (copy.content, copy.md) = (content, md);
         Some(new)
+    }
+
+    /// As `drbdmeta outdate`.
+    pub fn outdate_md(&mut self, id: BackingId) -> Result<(), StepError> {
+        let backing = self.world.disks.get_mut(id).filter(|it| it.attached.is_none() && !it.failed);
+        let md = backing.and_then(|it| (it.md_end_kib == it.size_kib).then_some(it.md.as_mut()?));
+        let md = md.ok_or_else(|| refused("it is attached, or has no metadata"))?;
+        md.up_to_date &= mutant::is("move a copy without outdating it");
+        Ok(())
     }
 
     /// The LV is larger now; DRBD does not know yet.

@@ -60,6 +60,8 @@ impl Mask {
                 && word.bytes().all(|c| c.is_ascii_hexdigit())
             {
                 masked += &format!("<id{}>", self.number(word));
+            } else if !self.keeps_ids && masked.ends_with('+') && word.starts_with("in") {
+                masked += "in<hash>";
             } else if !self.keeps_progress
                 && rest[length..].starts_with('%')
                 && ["syncing ", "moving "].iter().any(|state| masked.ends_with(state))

@@ -218,7 +218,7 @@ impl Script<'_> {
             }
             0 | 1 if copies.len() < boxes.len() => {
                 let (from, to) = (self.one_of(&copies)?, self.one_of(&outside(&copies))?);
-                self.ask(&format!("mv volumes/{name}/on/{from} volumes/{name}/on/{to}"))
+                self.ask(&format!("write volumes/{name}/on/{from}/move-to {to} one-copy=yes"))
             }
             _ => {
                 let replicas = self.rng.within(1, if self.nine { 3 } else { 2 });

@@ -6,7 +6,7 @@ use std::{
     io::{self, BufWriter, IsTerminal, Write},
     ops::Range,
     os::fd::AsFd,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     thread::sleep,
     time::{Duration, Instant},
@@ -148,16 +148,6 @@ impl Source {
 }
 
 impl Device {
-    /// Where it may differ from the one before, or from zeroes, as its pool reports.
-    fn reported(&self, old: Option<&Self>) -> Result<Vec<Extent>, String> {
-        let since = old.map(|old| old.path.as_path());
-        let ask = |programs: Arc<Programs>| {
-            let in_zpool = Zfs::new(Arc::clone(&programs)).changed(&self.path, since);
-            in_zpool.unwrap_or_else(|| Lvm::new(programs).changed(&self.path, since))
-        };
-        Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask)
-    }
-
     /// What follows its data and may not read as zeroes, as far as a device of `length` bytes has grown into that. The
     /// rest is unallocated headroom.
     fn tail_below(&self, length: u64) -> io::Result<Range<u64>> {
@@ -166,20 +156,20 @@ impl Device {
             return Ok(self.length..end);
         }
 
-        let allocated = self.reported(None).unwrap_or_else(|_| Extent::everything());
+        let allocated = reported_changes(&self.path, None).unwrap_or_else(|_| Extent::everything());
         let data = extent::within(&allocated, self.length..end.min(length)).filter(|it| !it.is_hole);
         Ok(self.length..data.last().map_or(self.length, |it| it.range.end))
     }
 
     /// All that differs from the data of `old`, including what it has grown by. Fails if its pool cannot tell.
     pub(crate) fn changes_since(&self, old: &Self) -> Result<Vec<Extent>, Failure> {
-        let changed = self.reported(Some(old)).or_else(fail)?;
+        let changed = reported_changes(&self.path, Some(&old.path)).or_else(fail)?;
         Ok(extent::incremental(&changed, self.length, old.tail_below(self.length)?))
     }
 
     /// What its pool reports, or else everything.
     pub(crate) fn changed(&self, old: Option<&Self>) -> Vec<Extent> {
-        self.reported(old).unwrap_or_else(|why| {
+        reported_changes(&self.path, old.map(|old| old.path.as_path())).unwrap_or_else(|why| {
             warn(format_args!(
                 "all of {} is read, because its used or changed blocks cannot be listed: {why}",
                 self.path.display()
@@ -204,4 +194,11 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, since: Option<&str>) -> Outcome {
     // Not by lines, as standard output would.
     let out = BufWriter::with_capacity(1 << 20, File::from(io::stdout().as_fd().try_clone_to_owned()?));
     new.send(old.as_ref(), out).or_else(|error| fail(format!("{word} was not sent completely: {error}")))
+}
+
+/// Where a thin or ZFS device may differ from the one before, or from zeroes, as its pool reports.
+pub(crate) fn reported_changes(device: &Path, since: Option<&Path>) -> Result<Vec<Extent>, String> {
+    let programs = Arc::new(Programs::resolve().map_err(|error| error.to_string())?);
+    let in_zpool = Zfs::new(Arc::clone(&programs)).changed(device, since);
+    in_zpool.unwrap_or_else(|| Lvm::new(programs).changed(device, since))
 }

@@ -8,14 +8,14 @@ use std::{
 };
 
 use holdfast_model::{
-    backup::{is_own_snapshot, is_temporary},
+    backup::is_temporary,
     layout::{EVEN, Layout, POINT, Site, Usage},
     values::{
         labels::{Labels, Zones},
         size::Size,
     },
 };
-use holdfast_tree::inventory::{self, Inventory, LegKind, PoolPart, Snapshot, VolumeState};
+use holdfast_tree::inventory::{self, Inventory, LegKind, PoolPart, VolumeState};
 
 /// A plan ends a little below the limit, so that the next run finds nothing to do.
 const AIM: u64 = EVEN - POINT;
@@ -34,8 +34,6 @@ pub struct Move {
     pub to: String,
     /// What the sync writes. In a thin pool this is an estimate.
     pub bytes: Size,
-    /// The snapshots that stay on `from` until their schedule or the next backup removes them.
-    pub stranded: Vec<String>,
 }
 
 /// What is to be done in one pool.
@@ -45,12 +43,10 @@ pub struct Plan {
     pub pool: String,
     /// Its copies take only the space that is written.
     pub is_thin: bool,
-    /// Each active box, with its usage before and after. The space of stranded snapshots that will expire counts as free.
+    /// Each active box, with its usage before and after.
     pub boxes: Vec<(String, Usage, Usage)>,
     /// In the order in which they fit.
     pub moves: Vec<Move>,
-    /// Snapshots, as `VOLUME@SNAPSHOT`, that keep copies on the fullest box, if the pool stays uneven.
-    pub obstacles: Vec<String>,
 }
 
 impl Plan {
@@ -138,22 +134,7 @@ impl<'a> Planner<'a> {
 
         let boxes =
             self.parts.iter().zip(before).map(|(it, before)| (it.site.name.to_owned(), before, it.usage));
-        let mut plan = Plan {
-            pool: pool.to_owned(),
-            is_thin: self.is_thin,
-            boxes: boxes.collect(),
-            moves,
-            obstacles: Vec::new(),
-        };
-        if let Some(fullest) =
-            self.parts.iter().max_by_key(|it| it.usage.share()).filter(|_| plan.difference() > EVEN)
-        {
-            let volumes = fullest.copies.iter().map(|(_, at)| &self.volumes[*at]);
-            plan.obstacles = volumes
-                .flat_map(|it| it.ties(fullest.site.name).map(|snapshot| it.label(snapshot)))
-                .collect();
-        }
-        plan
+        Plan { pool: pool.to_owned(), is_thin: self.is_thin, boxes: boxes.collect(), moves }
     }
 
     /// Makes the best move between two boxes that differ by more than `limit`.
@@ -175,13 +156,11 @@ impl<'a> Planner<'a> {
         self.parts[from].usage.used = self.parts[from].usage.used.minus(bytes);
         self.parts[to].usage.used = self.parts[to].usage.used.plus(bytes);
         self.parts[to].available = self.parts[to].available.minus(volume.size());
-        let stranded = volume.snapshots_on(source.name).map(|it| volume.label(it)).collect();
         Some(Move {
             volume: volume.facts.name.to_string(),
             from: source.name.to_owned(),
             to: target.name.to_owned(),
             bytes,
-            stranded,
         })
     }
 
@@ -227,7 +206,7 @@ impl<'a> Planner<'a> {
         has_space
             && bytes > Size(0)
             && source.pool.sector_bytes == target.pool.sector_bytes
-            && volume.can_leave(from)
+            && volume.can_leave(from, self.is_thin)
             && volume.allows(from, target.site)
             && volume.can_be_served_on(to)
             && volume.layout(from, (target.site, after)).rate()
@@ -249,13 +228,12 @@ impl<'a> Part<'a> {
         }
 
         // A thin copy's size is an upper bound, and clones share space. Together they take no more than is written.
-        let expiring = volumes.iter().map(|it| it.expiring_on(site.name)).fold(Size(0), Size::plus);
-        let bounds = u128::from(copies.iter().map(|(bytes, _)| *bytes).fold(expiring, Size::plus).bytes());
+        let bounds = u128::from(copies.iter().map(|(bytes, _)| *bytes).fold(Size(0), Size::plus).bytes());
         let written = u128::from(pool.used_bytes).min(bounds);
         let scale = |bound: Size| Size((u128::from(bound.bytes()) * written / bounds.max(1)) as u64);
         copies.iter_mut().for_each(|(bytes, _)| *bytes = scale(*bytes));
 
-        let usage = Usage { size, used: Size(pool.used_bytes).minus(scale(expiring)), unwritten: Size(0) };
+        let usage = Usage { size, used: Size(pool.used_bytes), unwritten: Size(0) };
         Some(Self { site, pool, usage, available, copies })
     }
 
@@ -281,40 +259,15 @@ impl<'a> Volume<'a> {
         self.facts.copies.iter().find(|it| it.on.as_str() == on)?.used_bytes.map(Size)
     }
 
-    fn label(&self, snapshot: &Snapshot) -> String {
-        format!("{}@{}", self.facts.name, snapshot.name)
-    }
-
-    fn snapshots_on(&self, on: &str) -> impl Iterator<Item = &'a Snapshot> {
-        self.facts.snapshots.iter().filter(move |it| it.boxes.contains(on))
-    }
-
-    /// What its snapshots hold on a box without a copy, if all of them will expire.
-    fn expiring_on(&self, on: &str) -> Size {
-        let expires = self.snapshots_on(on).next().is_some() && self.snapshots_on(on).all(|it| !it.manual);
-        let data = self.facts.copies.iter().filter_map(|it| it.used_bytes).max();
-        Size(data.filter(|_| expires && self.bytes_on(on).is_none()).unwrap_or_default())
-    }
-
-    /// The snapshots that keep its copy on this box: a manual one, which would keep its space anyway, and the base of the
-    /// next backup or standby transfer, unless another copy has an identical one.
-    fn ties(&self, on: &str) -> impl Iterator<Item = &'a Snapshot> {
-        let is_elsewhere = move |snapshot: &Snapshot| {
-            let mut others = self.boxes.iter().filter(|other| other.name != on);
-            snapshot.identical && others.any(|other| snapshot.boxes.contains(other.name))
-        };
-        self.snapshots_on(on)
-            .filter(move |it| it.manual || is_own_snapshot(it.name.as_str()) && !is_elsewhere(it))
-    }
-
-    fn can_leave(&self, on: &str) -> bool {
+    /// A snapshot in a thick pool keeps its copy.
+    fn can_leave(&self, on: &str, is_thin: bool) -> bool {
         let facts = self.facts;
         facts.state == VolumeState::Ready
             && (facts.place_text == "auto" || self.zones.is_some())
             && !is_temporary(facts.name.as_str())
             && !self.is_pinned
             && !facts.copies.iter().any(|it| it.on.as_str() == on && it.primary)
-            && self.ties(on).next().is_none()
+            && (is_thin || !facts.snapshots.iter().any(|it| it.boxes.contains(on)))
     }
 
     /// A move to a box that cannot run the service would cost a failover.

@@ -32,20 +32,6 @@ fn lines(plan: &Plan) -> Vec<String> {
         )));
     }
     lines.push(summary(plan));
-
-    for it in plan.moves.iter().filter(|it| !it.stranded.is_empty()) {
-        let (count, names) = (it.stranded.len(), it.stranded.join(" "));
-        lines.push(format!(
-            "snapshots that stay on {} and keep their space until they expire ({count}): {names}",
-            it.from
-        ));
-    }
-    if !plan.obstacles.is_empty() {
-        let (count, names) = (plan.obstacles.len(), plan.obstacles.join(" "));
-        lines.push(format!(
-            "snapshots that keep copies on the fullest box, since they cannot move ({count}): {names}"
-        ));
-    }
     lines
 }
 
@@ -59,7 +45,7 @@ fn summary(plan: &Plan) -> String {
     };
 
     let rest = if plan.difference() > EVEN {
-        "; it stays uneven, since the other copies are too large, in use, or bound by place, spread or snapshots"
+        "; it stays uneven, since the other copies are too large, in use, or bound by place, spread or a thick snapshot"
     } else {
         ""
     };

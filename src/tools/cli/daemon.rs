@@ -11,7 +11,10 @@ use std::{
 };
 
 use holdfast_core::{
-    node::{Facts, Input, Node, priority::Priority::Cluster},
+    node::{
+        Facts, Input, Node,
+        priority::Priority::{Bulk, Cluster},
+    },
     world::shown::Shown,
 };
 use holdfast_daemon::{
@@ -42,11 +45,13 @@ use holdfast_edge::{
     log::Seldom,
     peer::{
         Links,
+        connection::Connection,
         types::{LinkKeys, PeerEvent},
     },
     run::{Programs, Recording, Tool, wait_for_commands},
     store::{StoreEvent, StoreThread},
     system::{mounts, setup, systemd::Systemd},
+    transfer::Transfers,
 };
 use holdfast_model::{
     drbd::{
@@ -55,6 +60,7 @@ use holdfast_model::{
         versions::{SILENT_CLIENTS, UTILS_WITH_SILENT_CLIENTS},
     },
     report::{Known, Report, setup::Setup},
+    step::StepError,
     util::hex,
 };
 use signal_hook::{
@@ -177,7 +183,11 @@ fn start_edges(
     let meta = nice::run(Cluster, || {
         ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())
     })?;
-    let links = nice::run(Cluster, || start_links(local, events))?;
+    let to_loop = events.clone();
+    let tell = move |progress| drop(to_loop.send(Event::Node(Input::Fetching(progress))));
+    let transfers = Arc::new(Transfers::new(Arc::clone(programs), tell));
+    let links = nice::run(Cluster, || start_links(local, events, Arc::clone(&transfers)))?;
+    transfers.call_with(links.dialer());
     let to_loop = events.clone();
     links.probe(move |found| drop(to_loop.send(Event::Node(Input::Facts(Facts::OnlySmall(found))))))?;
     let (monitor, notes) = Notes::channel();
@@ -189,6 +199,7 @@ fn start_edges(
     monitor::start(args.state_dir().to_owned(), tree.viewer(), sampler, notes, events.clone())?;
     let (to_loop, of_services) = (events.clone(), events.clone());
     let host = RealHost::new(Arc::clone(programs))
+        .transferring(transfers)
         .watching_services(move || drop(of_services.send(Event::ServicesChanged)))
         .telling(move || drop(to_loop.send(Event::DisksChanged(Heard::OtherDisks))));
     host.recover();
@@ -241,7 +252,11 @@ fn follow_drbd(
     Ok(stream)
 }
 
-fn start_links(local: &Local, events: &SyncSender<Event>) -> Result<Links, Failure> {
+fn start_links(
+    local: &Local,
+    events: &SyncSender<Event>,
+    transfers: Arc<Transfers>,
+) -> Result<Links, Failure> {
     let known = local.intent.members.get(&local.identity.name).map(|me| me.public_key.as_str());
     let me = local.identity.keys(known).into_iter().next();
     let (Some(cluster), Some(me)) = (&local.intent.cluster, me) else {
@@ -260,7 +275,8 @@ fn start_links(local: &Local, events: &SyncSender<Event>) -> Result<Links, Failu
     let events = events.clone();
     let refused = Seldom::default();
     let on_event = move |event| {
-        if let Some(event) = peer_event(event, &refused) {
+        let serve = |name: &str, connection| nice::run(Bulk, || transfers.serve(name, connection));
+        if let Some(event) = peer_event(event, &refused, serve) {
             drop(events.send(event));
         }
     };
@@ -268,8 +284,12 @@ fn start_links(local: &Local, events: &SyncSender<Event>) -> Result<Links, Failu
 }
 
 /// What a link says, as an event; nonsense is logged and dropped. It is read here, in the thread of its
-/// connection, and the loop has nothing to do with it.
-fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
+/// connection, and the loop has nothing to do with it. That thread also stays to `serve` a transfer.
+fn peer_event(
+    event: PeerEvent,
+    refused: &Seldom,
+    serve: impl FnOnce(&str, Connection) -> Result<(), StepError>,
+) -> Option<Event> {
     let named = |name: String| holdfast_model::values::names::BoxName::new(name).ok();
     Some(Event::Node(match event {
         PeerEvent::Up(name, address) => {
@@ -291,6 +311,12 @@ fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
                 return None;
             }
         },
+        PeerEvent::Transfer(name, connection) => {
+            if let Err(error) = serve(&name, *connection) {
+                refused.warn(&format!("a transfer to {name} has failed: {error}"));
+            }
+            return None;
+        }
         PeerEvent::Join(request) => match serde_json::from_slice(&request.message) {
             Ok(ask) => return Some(Event::Join(request, ask)),
             Err(error) => {
@@ -336,7 +362,7 @@ mod tests {
         let (message, address) =
             (vec![b' '; 1 << 20], SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PEER_PORT));
         let request = JoinRequest { message, public_key: [1; 32], secret: [2; 32], address, answer };
-        assert!(peer_event(PeerEvent::Join(request), &Seldom::default()).is_none());
+        assert!(peer_event(PeerEvent::Join(request), &Seldom::default(), |_, _| Ok(())).is_none());
         assert!(answered.recv().is_err(), "it is sent away");
     }
 }

@@ -180,6 +180,9 @@ pub(super) enum Command {
         /// Make the moves, one at a time; after an interruption, repeat it
         #[arg(long)]
         apply: bool,
+        /// Also make the moves that leave a volume in use with one copy (DRBD 8.4, thick pools)
+        #[arg(long, requires = "apply")]
+        one_copy: bool,
     },
     /// Set up, list and restore off-site backups of volumes
     ///
@@ -375,6 +378,9 @@ pub(super) enum Internal {
         #[arg(required = true)]
         resources: Vec<String>,
     },
+    /// For the daemon: send or receive one snapshot
+    #[command(hide = true)]
+    Transfer,
     /// For import-linstor: fill one device of an unfinished volume
     #[command(hide = true)]
     ImportDevice { volume: String, nr: u16, from: PathBuf, bytes: u64 },

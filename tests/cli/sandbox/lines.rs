@@ -102,7 +102,7 @@ const FIRST_LINES: &str = "\
     volumes/db/properties a=1; volumes/db/hold 1; volumes/db/two-primaries 10m; volumes/db/serve mount=/srv/db; \
     volumes/lun/serve-on none; volumes/lun/serve-chap user hunter2hunter2; volumes/db/set both; \
     volumes/db/backup-state none; volumes/db/check verify; volumes/db/devices/0/size 128M; \
-    volumes/db/on/box3/kind replica; \
+    volumes/db/on/box3/kind replica; volumes/db/on/box2/move-to box3; snapshots-follow all; \
     pools/spare/kind thin; pools/thin/overcommit 50; pools/spare/claim blank; pools/main/warn 70%; pools/spare/wipe none; \
     groups/default/replicas 1; groups/one/pool spare; groups/default/options protocol=B; groups/one/spread rack; \
     groups/default/check-every 9d; groups/default/local-after 10m; groups/default/snapshot-every 1h; \

@@ -105,7 +105,7 @@ make_volume 2 other "size=200M replicas=1 pool=hdd place=box2"
 promote 2 other
 mark 2 $V/other/device 0 199 SECRET
 demote 2 other
-must box 2 "rmdir $V/other && mv $V/db/on/box3 $V/db/on/box2 && holdfast wait db --synced --timeout 600"
+must box 2 "rmdir $V/other && echo box2 one-copy=yes >$V/db/on/box3/move-to && holdfast wait db --synced --timeout 600"
 lacks 2 /dev/holdfast-hdd/db.0 SECRET
 expect_eq "what has moved" "$(count 2 /dev/holdfast-hdd/db.0 CURRENT)" 20
 until_box 3 120 "[ ! -e /dev/holdfast-hdd/db.0 ]"

@@ -33,7 +33,7 @@ writer_goes_on 1 db
 must box 1 "echo 1h >/cluster/heal-after"
 
 say "box2 is emptied"
-must box 3 "echo drain >/cluster/nodes/box2/duty"
+must box 3 "echo drain one-copy=yes >/cluster/nodes/box2/duty"
 until_box 1 240 "grep -x drained /cluster/nodes/box2/state && grep -x ready $V/db/state"
 has_copy box2 0
 has_copy box3 1

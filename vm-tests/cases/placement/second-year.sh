@@ -87,10 +87,11 @@ must box 1 "mkdir /var/tmp/backups && systemctl stop holdfast-offsite.timer &&
     echo to=/var/tmp/backups >/cluster/groups/default/backup && holdfast offsite setup >/dev/null"
 plug_into ssd 3 1G
 must box 1 "echo c-max-rate=250K c-min-rate=250K >$V/db/options && mv $V/db/on/box2 $V/db/on/box3"
-until_box 3 120 "drbdsetup status db | grep '^ *\(volume:0 \)\?disk:Inconsistent'"
+is_moving="grep -E '^sending .* pass 1,|^box3 .* Inconsistent' $V/db/status"
+until_box 3 120 "$is_moving"
 count=$(acked 1 db)
 must box 1 "holdfast offsite run db"
-must box 3 "drbdsetup status db | grep '^ *\(volume:0 \)\?disk:Inconsistent'"
+must box 3 "$is_moving"
 must box 1 "echo none >$V/db/options && holdfast wait --synced db --timeout 600 && holdfast offsite restore db --as old"
 must box 1 "holdfast wait --synced old --timeout 600"
 mount_on 1 old

@@ -39,7 +39,7 @@ has_numbers 2 db "$count"
 unmount 2 db
 
 say "the copy on box2 moves to box1, which only voted: the loss of box3 stops nothing"
-must box 3 "mv $V/db/on/box2 $V/db/on/box1"
+must box 3 "echo box1 one-copy=yes >$V/db/on/box2/move-to"
 until_box 1 240 "grep -x UpToDate $V/db/on/box1/disk && grep -x ready $V/db/state"
 until_box 2 120 "! lvs holdfast-main/db.0 2>/dev/null && grep -x tie-breaker $V/db/on/box2/kind"
 # It leaves, and comes back under another node id.

@@ -107,7 +107,7 @@ part_shutdown() {
 }
 
 part_drain() {
-    must box 1 "for volume in ${EXPORTS[*]}; do echo auto >$V/\$volume/place || exit 1; done; echo drain >/cluster/nodes/box$here/duty"
+    must box 1 "for volume in ${EXPORTS[*]}; do echo auto >$V/\$volume/place || exit 1; done; echo drain one-copy=yes >/cluster/nodes/box$here/duty"
     until_serving "running on box[1$there]" "${EXPORTS[@]}"
     until_box 1 180 "grep ^drained /cluster/nodes/box$here/state"
     serves_nothing "$here"

@@ -29,7 +29,7 @@ expect_eq "their resource" "$(box 2 "drbdsetup show db")" "$theirs"
 
 say "it grows and moves"
 must box 2 "echo 0.125G >$V/db/size && holdfast wait --timeout 10m db && [ \$(blockdev --getsize64 $V/db/device) -ge $((128 << 20)) ]"
-must box 2 "echo auto >$V/db/place && mv $V/db/on/box3 $V/db/on/box1 && holdfast wait --timeout 10m db"
+must box 2 "echo auto >$V/db/place && echo box1 one-copy=yes >$V/db/on/box3/move-to && holdfast wait --timeout 10m db"
 expect_eq "after the move" "$(box 2 "cat $V/db/state $V/db/pending $V/db/place | xargs")" "ready - auto"
 
 unmount 2 db

@@ -76,7 +76,7 @@ must box 1 "holdfast wait --synced db && holdfast wait --primary db && mount $V/
 say "a box leaves, joins again, is renamed and loses its identity"
 until_box 1 60 "rmdir /cluster/nodes/box2"
 until_box 1 90 "[ ! -e /cluster/nodes/box2 ]"
-IN=/root block 2 boxes#replace-or-rejoin-a-box/1 "TOKEN=$(token)"
+IN=/root block 2 boxes#rejoin-a-box/1 "TOKEN=$(token)"
 until_box 2 60 "grep -x box1 /cluster/leader && drbdsetup status db"
 block 2 boxes#rename-a-box/1 box3=box2
 must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdadm down all"

@@ -22,7 +22,11 @@ use 1 db
 start_writer 1 db
 
 say "a copy moves to another box"
-must box 1 "mv $V/db/on/box2 $V/db/on/box3"
+if [ "$GENERATION" = 8 ]; then
+    must box 1 "! mv $V/db/on/box2 $V/db/on/box3 && grep one-copy=yes $V/db/error && echo box3 one-copy=yes >$V/db/on/box2/move-to"
+else
+    must box 1 "mv $V/db/on/box2 $V/db/on/box3"
+fi
 lies_on box1 box3
 
 say "one copy fewer, and one more"

@@ -40,7 +40,7 @@ until_box 3 60 "drbdsetup status db --verbose | grep -c ' disk:UpToDate' | grep 
 must box 2 "holdfast wait db --synced --timeout 600"
 
 say "the copy on box3 moves to box1, in use"
-must box 2 "mv $V/db/on/box3 $V/db/on/box1"
+must box 2 "echo box1 one-copy=yes >$V/db/on/box3/move-to"
 until_box 2 240 "grep -qx UpToDate $V/db/on/box1/disk && ! grep -qx replica $V/db/on/box3/kind"
 must box 2 "holdfast wait db --synced --timeout 600"
 until_box 3 60 "! lvs holdfast-main/db.0 && ! lvs holdfast-main/db.1"

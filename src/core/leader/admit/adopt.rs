@@ -1,7 +1,7 @@
 //! A volume without copies takes over from another program: it gets snapshots whose LVs `holdfast import-linstor` has prepared.
 
 use holdfast_model::{
-    intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume},
+    intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume, transfer::Following},
     refusal::{Errno, Refusal},
     report::Vg,
     storage::lv::lv_size_for,
@@ -67,6 +67,7 @@ fn one(world: &World<'_>, me: &BoxName, volume: &Volume, prepared: &Prepared) ->
         retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
+        following: Following::of_new(world.intent.level()),
         state: SnapshotState::Ready,
         resource: Taken {
             id: volume.id.clone(),

@@ -78,6 +78,7 @@ fn recovers(intent: &Intent, wish: &Wish) -> bool {
             | Wish::SetPreferredLeader(_)
             | Wish::SetHealAfter(_)
             | Wish::SetDuty(..)
+            | Wish::DrainWithOneCopy(_)
             | Wish::SetOperators(..)
             | Wish::SetKey(..)
             | Wish::SetAddress(..)

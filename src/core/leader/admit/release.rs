@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     intent::{Change, DiskWish, Record, Txn},
+    level,
     refusal::{Errno, Refusal, quote},
     storage::disk::{Disk, Standing},
     values::{
-        names::{BoxName, DiskName, PoolName},
+        names::{BoxName, DiskName, PoolName, SnapshotName, VolumeName},
         size::Size,
     },
     wish::Request,
@@ -20,12 +21,13 @@ use super::{
 };
 use crate::{
     leader::{
+        history,
         losses::{Loss, losses, words},
         passed::{Cause, reasons, remedies},
         place::Wanted,
         replicas::find_places,
     },
-    world::World,
+    world::{World, history::is_history},
 };
 
 /// From now on the disk is in no pool, and no policy takes it. `named`: the words after `lose=`.
@@ -153,13 +155,11 @@ fn check_emptying(
     if world.fits_elsewhere(on, report, pool, &disk.device) {
         return Ok(());
     }
-    // A thin pool leaves a disk only as a whole, and snapshots move to no other box.
-    let mut snapshots = world.intent.snapshots.values().filter(|s| s.is_kept() && s.on.get(on) == Some(pool));
-    if let Some(snapshot) = snapshots.next() {
+    // A thin pool leaves a disk only as a whole.
+    if let Some((volume, snapshot)) = immobile_snapshot(world, on, pool) {
         let text = format!(
             "{path} cannot be emptied: the other disks of pool {pool} on {on} have no space for it, and \
-             snapshots like {} do not move to other boxes; add disks, or rmdir the snapshots",
-            snapshot.name
+             {volume}@{snapshot} cannot move to another box; add disks, or rmdir volumes/{volume}/snapshots/{snapshot}"
         );
         return refuse(Errno::NoSpace, text);
     }
@@ -204,6 +204,25 @@ fn check_emptying(
             next.join(", or ")
         ),
     )
+}
+
+/// A snapshot in this pool that no copy would take along, and that is not on its way already.
+fn immobile_snapshot<'a>(
+    world: &World<'a>,
+    on: &BoxName,
+    pool: &PoolName,
+) -> Option<(&'a VolumeName, &'a SnapshotName)> {
+    let intent = world.intent;
+    intent.volumes.values().find_map(|volume| {
+        let leg = intent.assignments.get(&volume.id).and_then(|a| a.legs.get(on));
+        let has_copy =
+            leg.is_some_and(|leg| leg.pool.as_ref() == Some(pool)) && intent.level() >= level::CURRENT;
+        let moving = history::moving(world, volume);
+
+        let mut here = intent.snapshots_of(volume).filter(|it| it.is_kept() && it.on.get(on) == Some(pool));
+        let stays = here.find(|it| !(has_copy && is_history(intent, it) || moving.contains(it)))?;
+        Some((&volume.name, &stays.name))
+    })
 }
 
 /// A disk that was to be in a pool, had this name, and is not plugged in. Another in its slot may have the

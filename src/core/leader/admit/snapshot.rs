@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     leader::{
-        clones,
+        clones, history,
         rounds::in_turn,
         snapshots::{Begin, begin, is_rolling_back, is_under_way, remove},
     },
@@ -65,6 +65,7 @@ pub(super) fn decide(
             cluster.snapshot_pause_s =
                 Some(*pause_s).filter(|s| *s != cluster.pause_s()).or(cluster.snapshot_pause_s);
         }),
+        SnapWish::SetAllFollow(all) => change_cluster(intent, |cluster| cluster.all_snapshots_follow = *all),
         SnapWish::Make(whose, name) => {
             let what = Begin { name, round: &round, at_s: request.at_s, near: Some(by) };
             let volumes = volumes_of(intent, whose, false)?;
@@ -272,7 +273,7 @@ pub(super) fn remove_with(intent: &Intent, volume: &Volume) -> Result<Txn, Refus
     )
 }
 
-/// Snapshots do not move: a box that goes would take the last copy of one along.
+/// A box that goes must not take the last copy of a snapshot along.
 pub(super) fn check_none_only_on(world: &World<'_>, on: &BoxName) -> Result<(), Refusal> {
     let intent = world.intent;
     // The record still names a box for some time after that was removed or has lost the snapshot.
@@ -282,6 +283,10 @@ pub(super) fn check_none_only_on(world: &World<'_>, on: &BoxName) -> Result<(), 
     let mut all =
         intent.volumes.values().flat_map(|volume| intent.snapshots_of(volume).map(move |s| (volume, s)));
     match all.find(|(_, s)| s.is_kept() && s.on.contains_key(on) && !is_elsewhere(s)) {
+        Some((volume, s)) if history::moving(world, volume).contains(&s) => refuse(
+            Errno::Busy,
+            format!("{on} cannot be removed yet: it is still sending {}@{}; see status", volume.name, s.name),
+        ),
         Some((Volume { name, .. }, s)) => refuse(
             Errno::Busy,
             format!(

@@ -18,7 +18,7 @@ use super::{
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
     deploy, find_group, find_pool, find_staying, find_volume,
     limits::{check_legs, check_replicas, check_store},
-    put, refuse, snapshot, words,
+    one_copy, put, refuse, snapshot, words,
 };
 use crate::{
     leader::{
@@ -279,6 +279,9 @@ pub(super) fn change(
         check_growth(world, a, &later, &new, drbd)?;
         if asks_for_places(intent, old, intent, &new) {
             check_places(world, &later, &new, drbd, change.once)?;
+        }
+        if change.stays_redundant {
+            one_copy::check_move(world, &new)?;
         }
     }
     let more = match change.near.as_ref().filter(|_| built.is_none()) {

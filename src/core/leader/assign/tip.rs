@@ -133,6 +133,7 @@ fn is_at_rest(intent: &Intent, a: &Assignment) -> bool {
         || intent.removals_of(&a.id).next().is_some();
     !is_busy
         && a.unverified.is_empty()
+        && a.preload.is_none()
         && !are_legs_changing
         && a.seed.as_ref().is_some_and(|seed| a.legs.contains_key(seed))
         && a.legs.keys().all(|name| intent.members.get(name).is_none_or(Member::is_in_service))

@@ -2,7 +2,7 @@
 
 use holdfast_model::{
     drbd::DrbdVersion,
-    intent::{Assignment, Change, Record, Txn, Volume},
+    intent::{Assignment, Change, Record, Txn, Volume, transfer::Stage},
     mutant,
     refusal::{Errno, Refusal},
     rule,
@@ -11,7 +11,7 @@ use holdfast_model::{
 
 use crate::{
     leader::{
-        clones, dual_primary, growth, guard,
+        clones, dual_primary, growth, guard, history,
         new_resource::first_assignment,
         passed::{no_place, reasons, remedies},
         place::Wanted,
@@ -64,6 +64,9 @@ pub fn assign_volume(
         None => place_first_legs(world, &mut a, volume, wanted).map(|()| Txn::new())?,
     };
 
+    if a.preload.is_some() || old.is_some_and(|old| a.replicas().count() > old.replicas().count()) {
+        txn.extend(history::switch_on(world.intent, volume));
+    }
     replicas::check_silence(world, &mut a, wanted.clients);
     guard::review(world, &mut a);
     sectors::settle(world, &mut a, volume);
@@ -151,7 +154,9 @@ fn change_legs(
 ) -> Txn {
     let is_resizing = growth::is_resizing(world, a, wanted.drbd);
     let change = if is_resizing { None } else { replicas::change(world, a, wanted, turns) };
-    if change.is_none() {
+    let is_switching =
+        a.preload.as_ref().is_some_and(|it| matches!(it.stage, Stage::LastPass | Stage::Exact));
+    if change.is_none() && !is_switching {
         growth::raise_pins(world, a, wanted.drbd);
     }
     Txn::from_iter(change)

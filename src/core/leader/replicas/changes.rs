@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeSet, slice};
 
 use holdfast_model::{
     drbd::{DiskState, Role},
-    intent::{Assignment, Duty, Removal},
+    intent::{Assignment, Duty, PoolKind, Removal, transfer::Stage},
     level,
     rule::{self, Named},
     values::names::BoxName,
@@ -13,6 +13,7 @@ use holdfast_model::{
 use super::{
     legs::{add_client, add_diskless, add_replicas, is_idle, leave_out, release_copy, take_leg},
     places::{find_free, find_places, is_stray, others_lack, place_now},
+    preloads::{self, Next},
     tie_breakers::{add_tie_breaker, check_tie_breaker},
 };
 use crate::{
@@ -66,6 +67,7 @@ const RULES: &[Named<Rule>] = &[
     (evict,                 "a leg on an evicted box is removed"),
     (attach_client,         "a client joins a connected resource"),
     (await_all_legs,        "nothing else changes until all legs are connected and UpToDate"),
+    (preload,               "a planned move fills its target first"),
     (add_first_tie_breaker, "a tie-breaker joins before the second copy"),
     (add_copy,              "a missing copy is added"),
     (await_mutual_sync,     "no copy is released until all see each other UpToDate"),
@@ -205,6 +207,42 @@ impl Legs<'_> {
         self.lacks_copy && find_free(self.world, self.a, self.wanted, &others, usize::MAX).0.contains(on)
     }
 
+    /// These copies, the one that is best released first: one whose box takes the next copy, then an unused one, then one whose
+    /// box cannot run the service, then the one without which the layout rates best.
+    fn in_order_of_release(&self, mut boxes: Vec<BoxName>) -> Vec<BoxName> {
+        let Self { world, wanted, .. } = *self;
+        boxes.sort_by_cached_key(|on| {
+            let rest = wanted.layout(world, self.a.replicas().filter(|other| *other != on));
+            let fitness = Reverse(world.fitness(wanted.served, on));
+            (
+                !self.takes_next_copy(on),
+                !is_idle(world, self.a, on),
+                fitness,
+                rest.rate(),
+                Reverse(on.clone()),
+            )
+        });
+        boxes
+    }
+
+    /// The copy that a planned move replaces next. On DRBD 8.4 it has to be one that can be released.
+    fn moving_copy(&self) -> Option<Replica<'_>> {
+        let strays = if self.copies == self.wanted.replicas { self.strays.clone() } else { Vec::new() };
+        let mut copies = self
+            .in_order_of_release(strays)
+            .into_iter()
+            .filter_map(|on| Replica::of(self.world, self.a, &on));
+        copies.find(|copy| !self.is_full() || copy.blocker().is_none())
+    }
+
+    /// On DRBD 9, a copy that is added to an even number is marked as joining, for `joining::meet_old`.
+    fn add_copy_on(&mut self, on: &BoxName) -> Option<Decision> {
+        let joins = self.is_volume_on_9() && self.copies.is_multiple_of(2);
+        add_replicas(self.world.intent, self.a, slice::from_ref(on), self.wanted.pool);
+        self.a.legs.get_mut(on)?.joins = joins;
+        Some(Decision::Added)
+    }
+
     /// Other volumes must not take this one's turn to sync.
     fn hold_turn(&mut self) {
         self.turns.get_or_insert_with(|| SyncTurns::now(self.world)).take(self.world, self.a);
@@ -317,6 +355,35 @@ fn await_all_legs(it: &mut Legs<'_>) -> Option<Decision> {
     Some(Decision::Wait)
 }
 
+/// A planned move is [preloaded](preloads) where that is possible, one at a time on each box.
+///
+/// Prevents: on DRBD 8.4, the remaining copy's disk dies during the hours of a full resync. In ZFS, the snapshots stay behind.
+fn preload(it: &mut Legs<'_>) -> Option<Decision> {
+    let (world, wanted) = (it.world, it.wanted);
+    let Some((preload, next)) = preloads::advance(world, it.a, wanted) else {
+        let to = it.target.as_ref().filter(|_| world.intent.is_thin(wanted.pool))?;
+        let new = preloads::plan(&it.moving_copy()?, to, wanted)?;
+        it.a.preload = (!preloads::must_queue(world, &new)).then(|| Box::new(new));
+        return Some(Decision::Wait);
+    };
+
+    let decision = match next {
+        Next::Wait => Some(Decision::Wait),
+        Next::Release => release_copy(world, it.a, &preload.from, wanted.drbd)
+            .map(|removal| Decision::Removed(Removal { reserve: true, ..removal })),
+        Next::Place if it.a.legs.contains_key(&preload.to) || has_node_id(world.intent, it.a) => {
+            it.a.checksum_resync |=
+                preload.stage == Stage::Resync && world.kind(wanted.pool) == PoolKind::Zfs;
+            it.add_copy_on(&preload.to)
+        }
+        Next::Place => None,
+    };
+    if decision.is_some() {
+        it.a.preload = Some(Box::new(preload));
+    }
+    decision.or(Some(Decision::Wait))
+}
+
 /// DRBD 9: a single copy that is about to get a second, with no other leg, first gets a tie-breaker on a third box.
 ///
 /// Prevents: the two copies run without quorum until the sync has ended and the tie-breaker has joined. They are partitioned,
@@ -332,17 +399,11 @@ fn add_first_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     Some(Decision::Added)
 }
 
-/// A missing copy is added where it can start syncing now. On DRBD 9, one that is added to an even number is marked as
-/// joining, for `joining::meet_old`.
+/// A missing copy is added where it can start syncing now.
 ///
 /// Prevents: a volume stays below its wanted redundancy, or a move never begins.
 fn add_copy(it: &mut Legs<'_>) -> Option<Decision> {
-    let on = it.usable_target()?;
-    let joins = it.is_volume_on_9() && it.copies.is_multiple_of(2);
-
-    add_replicas(it.world.intent, it.a, slice::from_ref(&on), it.wanted.pool);
-    it.a.legs.get_mut(&on)?.joins = joins;
-    Some(Decision::Added)
+    it.add_copy_on(&it.usable_target()?)
 }
 
 /// DRBD 9: a surplus copy stays until every copy reports every other as UpToDate.
@@ -381,18 +442,12 @@ fn add_early_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     Some(Decision::Added)
 }
 
-/// One [surplus](Legs::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then one
-/// whose box cannot run the service, then the one without which the layout rates best. If that leaves one copy of several, its LV stays as a reserve.
+/// One [surplus](Legs::surplus) copy is released. If that leaves one copy of several, its LV stays as a reserve.
 ///
 /// Prevents: a move or a drain never ends. On 8.4, the only remaining copy fails during a move, with no fallback.
 fn release_surplus_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, wanted) = (it.world, it.wanted);
-    let mut surplus = it.surplus();
-    surplus.sort_by_cached_key(|on| {
-        let rest = wanted.layout(world, it.a.replicas().filter(|other| *other != on));
-        let fitness = Reverse(world.fitness(wanted.served, on));
-        (!it.takes_next_copy(on), !is_idle(world, it.a, on), fitness, rest.rate(), Reverse(on.clone()))
-    });
+    let surplus = it.in_order_of_release(it.surplus());
 
     let removal = surplus.iter().find_map(|on| release_copy(world, it.a, on, wanted.drbd))?;
     let reserve = it.copies == 2 && !it.a.is_meta() && wanted.replicas > 1;

@@ -57,7 +57,8 @@ fn end_reserve(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> Op
     let reserve =
         removals.find(|it| it.is_reserve_of(a) && !it.is_linked() && world.alive.contains(&it.on))?;
 
-    let is_copy_coming = wanted.replicas > 1 && !find_places(world, a, wanted, 1).0.is_empty();
+    let is_copy_coming =
+        a.preload.is_some() || wanted.replicas > 1 && !find_places(world, a, wanted, 1).0.is_empty();
     (!is_copy_coming).then(|| Change::Put(Record::Removal(Removal { reserve: false, ..reserve.clone() })))
 }
 

@@ -1,6 +1,7 @@
 //! What ends after a time: counted by whoever leads. A new leader begins to count anew, so it lasts longer,
 //! never shorter.
 
+mod last_passes;
 mod services;
 pub(super) mod snapshots;
 

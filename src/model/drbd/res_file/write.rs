@@ -14,7 +14,7 @@ use crate::{
     intent::{Assignment, Leg, Member, is_majority_of_use},
     mutant,
     storage::lv::{lv_name_in, lv_path},
-    values::names::BoxName,
+    values::{names::BoxName, size::Size},
 };
 
 const NOBODY_V4: &str = "ipv4 127.77.77.77";
@@ -236,6 +236,17 @@ fn can_strand_client(a: &Assignment) -> bool {
     a.legs.len() > 3 && (2..a.legs.len()).contains(&a.replicas().count())
 }
 
+/// See [`disk`].
+const MAX_RATE: &str = "1G";
+
+/// The most that a resync of this resource copies in a second.
+pub fn max_rate(a: &Assignment) -> Size {
+    let all = a.options.over(&a.tuned);
+    let rate = all.all().find(|(setting, _)| setting.name == "c-max-rate").map_or(MAX_RATE, |(_, rate)| rate);
+    // drbd.conf(5): a bare number is in KiB.
+    rate.parse().map_or_else(|_| Size::parse(rate).unwrap_or_default(), |kib: u64| Size(kib << 10))
+}
+
 /// drbd.conf(5): the default of c-max-rate, 100 MiB/s, is the speed of a 1 Gbit/s link; the controller
 /// measures what the link gives, so the limit only has to be above it. The default of c-min-rate, 250 KiB/s,
 /// starves a resync under load. With c-fill-target's, 50 KiB in flight, 8.4 takes 2.5 times as long as with 1
@@ -253,7 +264,7 @@ fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool, is_
     if is_guarded && !drbd.is_9() {
         guard(text);
     }
-    let rates = [("c-max-rate", "1G"), ("c-min-rate", "4M"), ("c-fill-target", "1M")];
+    let rates = [("c-max-rate", MAX_RATE), ("c-min-rate", "4M"), ("c-fill-target", "1M")];
     let rates = if drbd.is_9() { &rates[..2] } else { &rates };
     chosen(text, a, drbd, Section::Disk, rates);
     line!(text, "    }}");

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{
+    leader::history,
     leader::{place::Wanted, replicas::find_places, snapshots::is_replacing_copy},
     status::{self, redundancy, state},
     world::{
@@ -31,8 +32,10 @@ use crate::{
 pub(super) fn of(view: &View, scope: &Scope, volume: &intent::Volume) -> Volume {
     let (a, state) = (view.intent.assignments.get(&volume.id), state::volume_state(view, volume));
     let failures = a.filter(|a| a.born).and_then(|a| redundancy::failures_to_lose_quorum(view, a));
+    let moving = history::moving(&view.world(), volume);
+    let is_moving = |it: &intent::Snapshot| moving.iter().any(|other| other.round == it.round);
     let mut snapshots: Vec<_> =
-        view.intent.snapshots_of(volume).map(|it| snapshot(view, scope, it)).collect();
+        view.intent.snapshots_of(volume).map(|it| snapshot(view, scope, it, is_moving(it))).collect();
     snapshots.sort_by_key(|snapshot| snapshot.created);
 
     Volume {
@@ -201,7 +204,7 @@ fn links(leg: &Replica<'_>) -> BTreeMap<BoxName, (ConnectionState, Option<Replic
     Replica::all(&leg.world, leg.a).filter(|other| other.on != leg.on).filter_map(link).collect()
 }
 
-fn snapshot(view: &View, scope: &Scope, snapshot: &intent::Snapshot) -> Snapshot {
+fn snapshot(view: &View, scope: &Scope, snapshot: &intent::Snapshot, moving: bool) -> Snapshot {
     let has_own_name = || is_undo(&snapshot.name) || is_own_snapshot(snapshot.name.as_str());
     let is_unasked = snapshot.scheduled || snapshot.temporary || evidence::is_round(&snapshot.round);
     let is_thin = || snapshot.on.values().all(|pool| view.intent.is_thin(pool));
@@ -213,6 +216,7 @@ fn snapshot(view: &View, scope: &Scope, snapshot: &intent::Snapshot) -> Snapshot
         created: snapshot.at_s,
         manual: snapshot.is_manual(),
         identical: snapshot.copies.are_identical(),
+        moving,
         boxes: snapshot.on.keys().cloned().collect(),
         automatic: scope.socket(|| is_unasked || has_own_name()),
         thick: scope.socket(|| snapshot.is_kept() && !is_thin()),

@@ -1,9 +1,10 @@
-//! The leader's clock for snapshots: schedules, expiry, and rounds that do not end.
+//! The leader's clock for snapshots: schedules, expiry, transfers, and rounds that do not end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_model::{
     intent::{Change, Record, Round, SnapshotState, Txn},
+    level,
     util::hex,
     values::{
         names::{BoxName, PoolName},
@@ -11,10 +12,11 @@ use holdfast_model::{
     },
 };
 
-use super::{Context, unless_empty};
+use super::{Context, last_passes::LastPasses, unless_empty};
 use crate::{
     leader::{
         assign::Tip,
+        history,
         rounds::{ROUND_MS, TIDY_EVERY_MS, next_rounds, retry_or_fail, start_late},
         schedule,
         snapshots::keep,
@@ -38,6 +40,7 @@ pub(super) struct SnapshotLooks {
     lacking: BTreeSet<(String, BoxName)>,
     /// The most that was seen in each thin pool since its growth was noted last, and when that was.
     used: BTreeMap<(PoolName, BoxName), (Size, u64)>,
+    last_passes: LastPasses,
 }
 
 impl SnapshotLooks {
@@ -74,6 +77,10 @@ impl SnapshotLooks {
                     .and_then(|round| schedule::next(&world, cx.now_s, &round))
                     .unwrap_or_default(),
             );
+        }
+        if txn.is_empty() {
+            txn = history::decide(&world);
+            txn.extend(self.last_passes.end_stalled(&world, now_ms));
         }
         unless_empty(txn)
     }
@@ -113,6 +120,8 @@ impl SnapshotLooks {
             } else if snapshot.on.keys().any(is_lost) {
                 let mut less = snapshot.clone();
                 less.on.retain(|on, _| !is_lost(on));
+                less.following.origins.retain(|on, _| !is_lost(on));
+                less.following.is_on |= world.intent.level() >= level::CURRENT;
                 txn.push(keep(less));
             }
         }
