@@ -16,6 +16,7 @@ mod costs;
 mod fresh;
 mod growth;
 mod incoming;
+mod interrupted;
 mod leftovers;
 mod pvs;
 mod replugged;

@@ -80,16 +80,20 @@ impl Lvm {
             if found.kind != Kind::Thin {
                 return self.lvchange_ay(found.kind).lv(&vg.name, &found.origin).run_in_kernel();
             }
-            if found.skips_activation && vg.missing_pvs == 0 {
-                // One process for both. LVM changes the flags first, and accepts no IGNORE_SKIP here.
-                let lvchange = self.lvm_on(Kind::Thin, "lvchange").args(NO_AUTOACTIVATION).arg("-ay");
-                return lvchange.lv(&vg.name, &found.name).run();
-            }
-            let joins = |it: &&report::Lv| {
-                it.kind == Kind::Thin && is_idle(it) && is_snapshot(it) && !it.skips_activation
-            };
-            self.activate_with(&vg.name, Kind::Thin, &lv.name, vg.lvs.iter().filter(joins))
+            self.activate_thin_snapshot(vg, found)
         })
+    }
+
+    pub(super) fn activate_thin_snapshot(&self, vg: &report::Vg, lv: &report::Lv) -> Result<(), StepError> {
+        if lv.skips_activation && vg.missing_pvs == 0 {
+            // One process for both. LVM changes the flags first, and accepts no IGNORE_SKIP here.
+            let lvchange = self.lvm_on(Kind::Thin, "lvchange").args(NO_AUTOACTIVATION).arg("-ay");
+            return lvchange.lv(&vg.name, &lv.name).run();
+        }
+        let joins = |it: &&report::Lv| {
+            it.kind == Kind::Thin && is_idle(it) && is_snapshot(it) && !it.skips_activation
+        };
+        self.activate_with(&vg.name, Kind::Thin, &lv.name, vg.lvs.iter().filter(joins))
     }
 
     /// Activates our own thin pool. Its usage is unknown until then, and it may have no copy whose activation does it.

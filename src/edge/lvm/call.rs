@@ -124,13 +124,16 @@ impl<'a> Call<'a> {
 
     /// Runs a command that only changes the kernel's mappings.
     pub fn run_in_kernel(self) -> Result<(), StepError> {
-        let (lvm, site, lvs) = (self.lvm, self.site.clone(), self.lvs.clone());
+        let (lvm, kind, site, lvs) = (self.lvm, self.kind, self.site.clone(), self.lvs.clone());
         let result = self.ask().map(drop);
         // A wedged command still runs.
         if let (Err(error), Some(site)) = (&result, &site)
             && error.class != StepClass::Wedged
         {
             lvm.resume_after(error, site, &lvs);
+            if kind == Kind::Thin {
+                lvm.complete_after(error, site);
+            }
         }
         *lvm.changed.lock() = Instant::now();
         result

@@ -95,6 +95,12 @@ impl Lvm {
     /// # Errors
     /// LVM fails.
     pub fn discard_incoming(&self, pool: &PoolName, name: &str) -> Result<(), StepError> {
-        self.on_group(pool, |vg| find(vg, name).map_or(Ok(()), |found| self.remove_lv(&vg.name, found)))
+        self.on_group(pool, |vg| {
+            let Some(found) = find(vg, name) else { return Ok(()) };
+            // Only an activation proves that the kernel has taken the snapshot: see interrupted.rs.
+            let mut unproven = vg.lvs.iter().filter(|lv| lv.origin == name && is_snapshot(lv) && !lv.active);
+            unproven.try_for_each(|lv| self.activate_thin_snapshot(vg, lv))?;
+            self.remove_lv(&vg.name, found)
+        })
     }
 }
