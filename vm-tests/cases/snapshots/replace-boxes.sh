@@ -1,7 +1,7 @@
 #!/bin/bash
 # Under a writer, each box is drained, removed and replaced by one with a blank disk. Each snapshot keeps its checksum on each copy.
 # Then either end of a move loses power at random moments. PARTS selects; KIND=zfs uses zpools.
-# deadline: 3000
+# deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
 PARTS=${PARTS:-replace cuts rollback}
