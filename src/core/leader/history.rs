@@ -87,8 +87,9 @@ pub fn moving<'a>(world: &World<'a>, volume: &'a Volume) -> Vec<&'a Snapshot> {
     let due = BTreeSet::from_iter(due.map(|it| &it.snapshot.round));
     let replicas = world.intent.replicas_of(volume).into();
 
-    let is_left = |it: &Snapshot| {
-        it.following.dropped.keys().any(|on| world.alive.contains(on))
+    let can_drop = |(on, pool)| world.alive.contains(on) && !world.is_pool_broken(on, pool);
+    let is_left = |it: &'a Snapshot| {
+        it.following.dropped.iter().any(can_drop)
             || !is_in_place(a, it) && !world.surplus_holders(a, it, replicas).is_empty()
     };
     world.intent.snapshots_of(volume).filter(|it| due.contains(&it.round) || is_left(it)).collect()
