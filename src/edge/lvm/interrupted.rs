@@ -11,7 +11,7 @@ use crate::tags::INCOMING;
 
 /// `ENODATA`: the pool has no device with the LV's id.
 const NO_DEVICE: &str = "No data available";
-/// An incoming LV of no volume. If it is left over, it is removed like any other.
+/// An incoming LV that no record names, so the next plan removes it.
 const SCRATCH: &str = "0000000000000000+in00000000.0";
 
 impl Lvm {
